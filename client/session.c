@@ -196,11 +196,13 @@ static void abandon(struct client *c)
 {
     struct client_session *s = &c->session;
     struct meta_op *op = meta_op_new(c, finish_abandon, NULL);
+    bool is_reverted = s->abandoned == s->reverted;
     s->state = SESSION_OPENING;
     encode_session_alive(&op->call.body, &(struct msg_session_alive){.session = s->abandoned,
                                                                      .term_seen = s->term_seen,
                                                                      .index_seen = s->index_seen,
-                                                                     .is_abandoned = 1});
+                                                                     .is_abandoned = 1,
+                                                                     .is_reverted = is_reverted});
     meta_op_start(op, META_PLAIN, MSG_session_alive);
 }
 

@@ -222,6 +222,14 @@ static struct raft_options raft_options_of(const struct metaserver_options *o)
     return raft;
 }
 
+static void on_peer(void *arg, struct rpc_peer *peer, bool is_up, const char *why)
+{
+    struct metaserver *m = arg;
+    (void)why;
+    if (is_up)
+        last_figures_on_peer(m, peer);
+}
+
 static int start_driver(struct metaserver *m, struct err_text *why)
 {
     struct raft_options raft = raft_options_of(&m->options);
@@ -234,7 +242,7 @@ static int start_driver(struct metaserver *m, struct err_text *why)
         .joining = m->member.state == MEMBER_JOINING,
         .identity = &m->identity,
         .table_version = table_version,
-        .peer_state = last_figures_on_peer,
+        .peer_state = on_peer,
         .raft = &raft,
         .snapshot_rate = m->options.snapshot_rate,
         .log = m->log,

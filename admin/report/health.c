@@ -414,10 +414,24 @@ static void judge_refused(const struct msg_status_r *s, struct health_report *r)
             escape_text(s->refused_release, release, sizeof release), more);
 }
 
+/* Nothing can undo the harm, so the warning just ends after a day. */
+static void judge_reverted(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { DAY_MS = 86400000 };
+    char name[TABLE_CELL_MAX];
+    struct health_note note = health_note(s, NOTE_REVERTED);
+    if (note.is_written && note.age_ms < DAY_MS)
+        add(r, HEALTH_WARN,
+            "CLIENT_REVERTED  the client %s was reverted to a snapshot, or was cloned while it "
+            "ran, and may have overwritten newer data; check the files that it was writing",
+            escape_text(note.machine, name, sizeof name));
+}
+
 static void judge_clients(const struct msg_status_r *s, struct health_report *r)
 {
     judge_awaited(s, r);
     judge_refused(s, r);
+    judge_reverted(s, r);
 }
 
 /* Only a hint, because the number of shards is fixed, so a warning could never be cleared. Small

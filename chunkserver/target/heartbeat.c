@@ -371,6 +371,7 @@ static void take_lease(struct disk_target *dt, const struct beat *b,
     struct heartbeat *h = &dt->heartbeat;
     struct lease_offer offer = {.expires_ms = b->sent_ms + m->lease_ms,
                                 .version = m->table_version};
+    h->lease_count++;
     if (dt->life != LIFE_LEAVING && lease_offered(&h->lease, offer, dt->table.version))
         lease_tell_core(dt);
     if (m->table_version > dt->table.version)
@@ -498,6 +499,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                               .copied = {.count = copy_tasks_report(dt, copied), .items = copied},
                               .term_seen = h->term_told,
                               .index_seen = h->index_told,
+                              .lease_count = h->lease_count,
                               .wall_ns = wall_now_ns(),
                               .silent_ms = disk_silent_ms(dt),
                               .relays = slice_str(relays),

@@ -34,6 +34,7 @@ enum {
     LEVEL_POD_USERS = 8,   /* the cluster's limits of owners do not apply in an export of volumes */
     LEVEL_OWNER_NAMES = 8, /* mounts report the names of users and groups */
     LEVEL_ROLLBACKS = 8,   /* a note records that the metadata was rolled back */
+    LEVEL_REVERTS = 8,     /* the log has the progress of sessions, and a note of a reverted one */
     LEVEL_WRITE_LISTS = 8, /* the log says which files an idle or silent hard mount may write */
     LEVEL_HELD_FILES = 8,  /* a mount may list its open files while it still returns delegations */
     LEVEL_JOURNALS = 8,    /* each disk has a journal */

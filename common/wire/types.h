@@ -343,7 +343,8 @@ enum job_action { JOB_RATE = 1, JOB_PAUSE, JOB_RESUME, JOB_CANCEL };
  * full. NO_SOURCE: no in-sync copy is up. REPAIR: another copy of its shard is being made first.
  * STORM: too many servers are away. FILE_OPEN: a file is open for writing. LOST: it has bytes that
  * no server has any more. OTHER_JOB: another job changes the file. NO_REPLY: a copy of the file has
- * failed although all shards serve, and is tried again. HELD: the policy hold_deletes. */
+ * failed although all shards serve, and is tried again. HELD: the policy hold_deletes. UNHEARD: a
+ * disk has not been heard since the metaservers were started. */
 enum job_reason {
     JOB_NO_TARGET = 1,
     JOB_NO_ROOM,
@@ -356,6 +357,7 @@ enum job_reason {
     JOB_NO_REPLY,
     JOB_HELD,
     JOB_UPGRADE,
+    JOB_UNHEARD,
     JOB_REASONS_END
 };
 /* The checks before a job, with the meaning of `need` and `have`. SPACE: bytes to move, bytes free
@@ -443,6 +445,7 @@ enum note_kind {
     NOTE_TRASH_DATED,     /* the rows of the trash up to `count` age from its time */
     NOTE_ROLLED_BACK,     /* a rollback is the reason for hold_deletes; only a recovery ends it */
     NOTE_CLOCKS_DISAGREE, /* `count`: of the things that had a date by then; 0 = they agree again */
+    NOTE_REVERTED,        /* the client `machine` has gone back in time; `count` is its session */
     NOTE_KINDS_END
 };
 

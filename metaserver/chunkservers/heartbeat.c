@@ -15,7 +15,6 @@
  * disk counts without a lease. */
 #include <stdio.h>
 
-#include "common/base/log.h"
 #include "common/base/wall.h"
 #include "metaserver/background/expiry.h"
 #include "metaserver/background/file_check.h"
@@ -31,6 +30,7 @@
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/mover/packer.h"
 #include "metaserver/node/clocks.h"
+#include "metaserver/sessions/changes.h"
 #include "metaserver/targets/exports.h"
 #include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/targets.h"
@@ -160,25 +160,36 @@ static uint64_t permits_from(const struct metaserver *m)
     return epoch > m->leader_ready_index ? epoch : m->leader_ready_index;
 }
 
-/* A process counts its written bytes upwards. A lower count than before comes from a late
- * heartbeat, or from a machine that was reverted with its memory, and lacks writes (H8). */
-static bool is_behind(const struct target_report *h, const struct msg_heartbeat *ask)
-{
-    return h->has_figures && h->incarnation == ask->incarnation &&
-           ask->figures.write_bytes < h->figures.write_bytes;
-}
-
-/* True if the process was reverted. A heartbeat that is behind gets no lease, so its sender
+/* True if the process was reverted (H8). A heartbeat is *behind* if it counts fewer leases or
+ * written bytes than an earlier one. It may merely be late. But it gets no lease, so its sender
  * registers again. No late heartbeat follows that registration, so the next one decides. */
-static bool is_proven_reverted(struct target_report *h, const struct msg_heartbeat *ask)
+static bool is_proven_reverted(struct target_report *h, bool is_behind)
 {
-    if (!is_behind(h, ask))
+    if (!is_behind)
         h->behind_ms = 0;
     else if (h->behind_ms == 0)
         h->behind_ms = loop_now_ms();
     else
         return h->up_since_ms >= h->behind_ms;
     return false;
+}
+
+/* The disk of a reverted process may lack synced writes, although its label is as the log knows it.
+ * So the leader first logs a higher flushed_index, and then makes the target restart. Its next
+ * registration finds that the disk went back, and health says so. If shards wait for the right
+ * disk already, the range of that disk's index must stay as it is (H9). */
+static void refuse_reverted(struct metaserver *m, const struct target *t, uint64_t flushed_index,
+                            struct rpc_request *take_request)
+{
+    if (flushed_index < t->flushed_index ||
+        shard_table_has_went_back(fs_shard_table(m->fs), t->id)) {
+        rpc_reply_error(take_request, -ERR_OTHER_HISTORY, NULL, NULL);
+        return;
+    }
+    struct rec_disk_news news = {
+        .target = t->id, .incarnation = t->incarnation, .flushed_index = meta_applied(m)};
+    rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
+    changes_propose(m, MESSAGE(target_disks, .disks = {.count = 1, .items = &news}), NULL, NULL);
 }
 
 void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_request)
@@ -225,22 +236,20 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     if (target && target->incarnation == ask.incarnation &&
         (ask.address.size == 0 || slice_equal(ask.address, slice_str(target->address)))) {
         struct target_report *h = targets_report_to_fill(m, ask.target);
-        if (is_proven_reverted(h, &ask)) { /* the error restarts it, so it is resynced */
-            log_warn("target.went_back",
-                     "target=%u name=%s: the server was reverted with its memory", target->id,
-                     target->name);
-            rpc_reply_error(take_request, -ERR_OTHER_HISTORY, NULL, NULL);
+        bool is_behind = last_figures_are_ahead(m, target, &ask);
+        if (is_proven_reverted(h, is_behind) && target->state == TARGET_UP) {
+            refuse_reverted(m, target, ask.flushed_index, take_request);
             return;
         }
         clocks_hear_target(m, target, ask.wall_ns);
         /* A lower flushed_index means that the machine was rolled back with its process. It gets no
          * lease, so it must register again, and is then treated as a returning target (H8). */
         if (target->state == TARGET_UP && !ask.failed && !planning_takes_offline(m, ask.target) &&
-            ask.flushed_index >= target->flushed_index && !is_behind(h, &ask)) {
+            ask.flushed_index >= target->flushed_index && !is_behind) {
             r.lease_ms = space_shortest_lease_ms(m);
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);
-            last_figures_on_heartbeat(m, target, &ask.figures);
+            last_figures_on_heartbeat(m, target, &ask);
             returns_on_heartbeat(m, &ask);
             file_check_on_heartbeat(m, &ask);
             exports_on_heartbeat(m, &ask, &r);

@@ -288,7 +288,7 @@ int fs_next_session(struct fs_view *view, uint64_t after, struct fs_session *ret
 /* Appends the session's write list (session_writes), if it has one: its `private_from`, and then
  * its inodes, as u64 each. */
 void fs_session_writes(struct fs_view *view, uint64_t session, struct bytes *out);
-/* Sets `sequence` and `lowest` by the changes that the session has logged, and the rest to 0.
+/* Sets `sequence`, `lowest` and `index_seen` by what the log has of the session, and the rest to 0.
  * -ERR_NO_ENTRY: there is no such session. */
 int fs_session_progress(struct fs_view *view, uint64_t session, struct msg_session_progress_r *ret);
 uint64_t fs_sessions_end(const struct fs *fs); /* above every number that was given */

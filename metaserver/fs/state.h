@@ -479,6 +479,7 @@ struct session_window {
     /* The numbers just below `number` that puts have skipped, and that a put may still use. Each
      * has the bit of its remainder by PUT_WINDOW. */
     uint8_t skipped[PUT_WINDOW / 8];
+    uint64_t index_seen; /* of the last sessions_seen that has named it */
 };
 int window_get(struct fs_view *v, uint64_t session, struct session_window *ret); /* -ERR_NO_ENTRY */
 void window_put(struct fs *fs, uint64_t session, const struct session_window *w);

@@ -40,7 +40,7 @@
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/sessions.h"
-#include "metaserver/targets/targets.h"
+#include "metaserver/targets/last_figures.h"
 
 enum {
     LOOKS_MAX = 2000,   /* names in one tick: a few ms of the loop */
@@ -418,13 +418,17 @@ static void look_at_jobs(struct metaserver *m)
  * a state has unfinished may have ended in the lost history. Another try would give up its chunks,
  * which are the only ones now, and a recovery would not find them (D4).
  *
- * A disk that was away during the lost history shows nothing, so half of all must be heard. One is
- * enough after down_out, because the others may be dead, and their removal may need a job. */
+ * A disk that was away during the lost history shows nothing. So after a start of all metaservers,
+ * all disks must be heard. If their memory was reverted, too, nothing tells that from an election.
+ * So each leader waits for half of the disks. One is enough after down_out, because the others may
+ * be dead, and their removal may need a job. */
 static bool may_be_rolled_back(struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     unsigned heard = 0;
     if (m->is_rolled_back || fs_is_rolled_back(m->fs, meta_view(m)))
+        return true;
+    if (!last_figures_has_met_all(m))
         return true;
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);
@@ -583,6 +587,11 @@ unsigned layout_job_blocked(const struct metaserver *m, uint32_t job, struct rec
         files[JOB_OTHER_JOB] = run->others;
     if (run && run->cooling)
         (void)cooling_count(m, run->cooling, files);
+    if (run && !last_figures_has_met_all(m)) {
+        struct rec_job_info info = {0};
+        layout_job_info(m, job, &info);
+        files[JOB_UNHEARD] = info.slots_left > 0 ? info.slots_left : 1;
+    }
     /* Report a missing source only if a shard really is unavailable. A new table, a new epoch or a
      * timeout gives the same error with no server down. */
     if (files[JOB_NO_SOURCE] > 0 &&

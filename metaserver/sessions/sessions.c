@@ -549,6 +549,7 @@ void sessions_tick(struct metaserver *m)
         if (s->alive && now >= s->alive->received_ms + ALIVE_HELD_MS)
             answer_alive(m, s);
     }
+    session_progress_tick(m);
     leases_tick(m->sessions->leases, now);
     delegs_tick(m);
     locks_tick(m);
@@ -578,6 +579,8 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     s->alive = take_request;
     /* The successor of a crashed mount gives the session up. */
     if (ask.is_abandoned) {
+        if (ask.is_reverted && !s->is_abandoned)
+            session_note_reverted(m, s);
         s->is_abandoned = true;
         if (!s->expiring)
             session_expire(m, s, "crashed");

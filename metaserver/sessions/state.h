@@ -59,6 +59,7 @@ struct session_state {
     uint64_t top_sequence; /* session_progress.c: of its changes that this leader has received */
     uint32_t top_crc;
     uint64_t index_seen;         /* the highest in its keep-alives */
+    uint64_t index_logged;       /* the last index_seen that this leader has proposed */
     uint64_t checked_connection; /* of its last session_progress; 0 = none came to this leader */
     struct map wanted_locks;     /* of a hard mount: inode -> see lock_wanted_since */
     struct private_block privates;
@@ -87,6 +88,10 @@ struct sessions {
     uint64_t newest;  /* the highest id that it has had */
     struct wire_load client_load;
     struct loop_defer resume; /* see sessions_go_on */
+
+    /* session_progress.c */
+    uint64_t changed_index; /* the last change of a client, or the start of the term */
+    uint64_t progress_at_ms;
 
     /* changes.c, leasing.c */
     struct list proposals; /* requests that wait for recalls, or for their entry */
@@ -160,6 +165,13 @@ void write_list_on_alive(struct metaserver *m, struct session_state *s);
 /* Call it before the session gets a write delegation, or a batch of it is proposed. False: that
  * must not happen yet, but may after one log entry. */
 bool write_list_lets_grow(struct metaserver *m, uint64_t session);
+
+/* ---- session_progress.c ---- */
+
+/* Logs how far the sessions have come, if that is due. */
+void session_progress_tick(struct metaserver *m);
+/* The client has found that it has gone back in time. Makes health warn of that. */
+void session_note_reverted(struct metaserver *m, const struct session_state *s);
 
 /* NULL: there is none, or the term has ended. */
 static inline struct session_state *session_find(const struct metaserver *m, uint64_t id)

@@ -26,6 +26,8 @@
  * here may call meta_view, which would commit the batch. */
 static void on_applied(struct metaserver *m, const struct fs_result *result)
 {
+    if (result->session)
+        m->sessions->changed_index = meta_applied(m);
     if (result->block)
         private_given(m, result->session, result->block, result->block << NUMBERS_SHIFT);
     /* An entry that can end many sessions lists them all in `taken_away`. */
@@ -96,6 +98,7 @@ void sessions_start(struct metaserver *m)
     list_init(&all->private_waiters);
     list_init(&all->lock_waits);
     loop_defer_init(&all->resume, m->loop, on_resume, m);
+    all->changed_index = m->leader_ready_index;
     all->leases = leases_create(first_number, LEASES_MAX);
     all->deleg_table = deleg_table_create(m->leader_term);
     all->quota_epoch = fs_quota_epoch(meta_view(m));

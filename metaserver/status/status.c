@@ -160,9 +160,10 @@ static struct wire_list list_notes(struct metaserver *m, bool tells_paths, struc
 {
     struct rec_note note;
     uint32_t count = 0;
-    enum note_kind end = tells_paths ? NOTE_CLOCK : NOTE_GATEWAY;
+    enum note_kind end = tells_paths ? NOTE_KINDS_END : NOTE_GATEWAY;
     for (enum note_kind kind = NOTE_FOUNDED; kind < end; kind++)
-        if (fs_get_note(meta_view(m), kind, &note) == 0) {
+        if ((kind < NOTE_CLOCK || kind == NOTE_REVERTED) &&
+            fs_get_note(meta_view(m), kind, &note) == 0) {
             note.lists_omissions = tells_paths && fs_omissions_hold(meta_view(m), &note);
             if (!tells_paths)
                 note.omitted = note.omitted_inodes = (struct slice){0};

@@ -4,6 +4,10 @@
  * file disks.figures, so it outlives a change of leader and a power cut. It is not in the log,
  * because it changes all the time, and no command depends on it.
  *
+ * Two facts travel with the space, because a new leader needs them, too. The *progress* of each
+ * disk's process shows if its machine is reverted (H8). `has_met_all` rules out that the
+ * metaservers were rolled back (D4). Only a running metaserver can pass it on, never the file.
+ *
  * Files can be removed while their disks are away. The figures follow that, or a program that
  * removes files until enough is free would never stop.
  *
@@ -73,6 +77,7 @@ struct last_figures {
     struct bytes file; /* not empty: the worker is writing it */
     uint32_t outline;  /* of the file; 0 = it must be written */
     bool has_failed;   /* the last write */
+    bool has_met_all;  /* as in meta_disks */
 };
 
 /* ---- the file ---- */
@@ -103,7 +108,7 @@ static void write_done(struct work *work)
     all->outline = all->has_failed ? 0 : all->outline;
 }
 
-/* A checksum that ignores small changes, so that a quiet cluster writes nothing. */
+/* A checksum that ignores small changes of space, so that a quiet cluster writes nothing. */
 static uint32_t outline_of(struct slice list)
 {
     struct rec_disk_figures d;
@@ -111,7 +116,7 @@ static uint32_t outline_of(struct slice list)
     while (rec_disk_figures_next(&list, &d)) {
         const struct wire_figures *f = &d.figures;
         uint64_t rough[] = {d.target, f->bytes_total, f->bytes_used / (f->bytes_total / STEPS + 1),
-                            f->inodes_free / (f->inodes_total / STEPS + 1)};
+                            f->inodes_free / (f->inodes_total / STEPS + 1), d.write_bytes};
         crc = checksum_crc32(crc, rough, sizeof rough);
     }
     return crc;
@@ -189,6 +194,7 @@ void last_figures_on_report(struct metaserver *m, struct rpc_request *take_reque
     if (!m->is_leader && decode_meta_disks(take_request->body, &report) == 0) {
         replace_all(m->last_figures, report.disks.raw);
         save(m->last_figures, &report);
+        m->last_figures->has_met_all = m->last_figures->has_met_all || report.has_met_all;
     }
     rpc_request_drop(take_request);
 }
@@ -198,13 +204,11 @@ void last_figures_on_report(struct metaserver *m, struct rpc_request *take_reque
 /* The figures have no age, so a new leader's replace all others. Therefore a metaserver must have
  * the current ones before it can lead. For that it needs the log, so the leader sends the figures
  * ahead of the log on each new connection, and at the start of its term. */
-void last_figures_on_peer(void *arg, struct rpc_peer *peer, bool is_up, const char *why)
+void last_figures_on_peer(const struct metaserver *m, struct rpc_peer *peer)
 {
-    const struct metaserver *m = arg;
-    struct msg_meta_disks report = {0};
+    struct msg_meta_disks report = {.has_met_all = m->last_figures->has_met_all};
     struct bytes rows = {0}, body = {0};
-    (void)why;
-    if (!is_up || !m->is_leader || m->last_figures->disks.count == 0)
+    if (!m->is_leader || m->last_figures->disks.count == 0)
         return;
     MAP_EACH(e, &m->last_figures->disks) {
         put_rec_disk_figures(&rows, &((const struct disk *)e->value)->known);
@@ -231,6 +235,33 @@ const struct wire_figures *last_figures_of(const struct metaserver *m, const str
 {
     const struct disk *d = find_disk(m, t);
     return d ? &d->known.figures : NULL;
+}
+
+bool last_figures_are_ahead(const struct metaserver *m, const struct target *t,
+                            const struct msg_heartbeat *ask)
+{
+    const struct disk *d = find_disk(m, t);
+    if (!d || d->known.incarnation != ask->incarnation)
+        return false;
+    return ask->lease_count < d->known.lease_count ||
+           ask->figures.write_bytes < d->known.write_bytes;
+}
+
+bool last_figures_has_met_all(const struct metaserver *m)
+{
+    return m->last_figures->has_met_all;
+}
+
+/* The operator has given up a disk that is drained or removed, so the leader need not hear it. */
+static bool has_heard_all(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        const struct target_report *h = targets_report(m, t->id);
+        if (t->state != TARGET_OUT && t->admin != TARGET_DRAINING && !(h && h->heard_ms != 0))
+            return false;
+    }
+    return true;
 }
 
 static uint64_t scaled(uint64_t amount, double factor)
@@ -313,11 +344,15 @@ static void keep_quarantined(struct disk *d, uint64_t in_trash, struct wire_figu
 }
 
 void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
-                               const struct wire_figures *figures)
+                               const struct msg_heartbeat *ask)
 {
+    const struct wire_figures *figures = &ask->figures;
     struct disk *d = find_disk(m, t);
     struct rec_disk_figures now = {.target = t->id,
                                    .uuid = t->uuid,
+                                   .incarnation = ask->incarnation,
+                                   .lease_count = ask->lease_count,
+                                   .write_bytes = figures->write_bytes,
                                    .figures = {.bytes_total = figures->bytes_total,
                                                .bytes_used = figures->bytes_used,
                                                .bytes_reserve = figures->bytes_reserve,
@@ -384,6 +419,11 @@ void last_figures_tick(struct metaserver *m)
     for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
         follow_deletes(m, disk_class);
     follow_returns(m);
+    if (!all->has_met_all && has_heard_all(m)) {
+        all->has_met_all = true;
+        all->send_at_ms = 0;
+    }
+    report.has_met_all = all->has_met_all;
     if (loop_now_ms() < all->send_at_ms || all->file.size > 0)
         return;
     all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;

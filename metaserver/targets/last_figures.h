@@ -10,14 +10,21 @@ struct last_figures *last_figures_create(struct metaserver *m);
 void last_figures_destroy(struct last_figures *all); /* NULL is allowed */
 /* Follower: takes the leader's figures. There is no reply. */
 void last_figures_on_report(struct metaserver *m, struct rpc_request *take_request);
-/* The `peer_state` of the Raft driver; `arg` is the metaserver. */
-void last_figures_on_peer(void *arg, struct rpc_peer *peer, bool is_up, const char *why);
+/* A connection to another metaserver has come up. */
+void last_figures_on_peer(const struct metaserver *m, struct rpc_peer *peer);
 
 /* The rest is for a ready leader, which calls last_figures_start first in each term. */
 void last_figures_start(struct metaserver *m);
 void last_figures_tick(struct metaserver *m);
 void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
-                               const struct wire_figures *figures);
+                               const struct msg_heartbeat *ask);
+/* True if this leader or an earlier one has heard more of this process than the heartbeat says. The
+ * heartbeat is then late, or its machine was reverted with its memory (H8). */
+bool last_figures_are_ahead(const struct metaserver *m, const struct target *t,
+                            const struct msg_heartbeat *ask);
+/* True if a leader has heard all disks since the metaservers were last all down. Until then, their
+ * directories may be old copies, and only a disk that is still away may know that (D4). */
+bool last_figures_has_met_all(const struct metaserver *m);
 /* NULL if nothing is known. Only the figures of space and inodes are set. */
 const struct wire_figures *last_figures_of(const struct metaserver *m, const struct target *t);
 

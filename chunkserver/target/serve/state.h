@@ -165,8 +165,9 @@ struct heartbeat {
     unsigned outstanding;
     struct lease lease;
     uint32_t lease_ms;
-    bool has_lease; /* as last logged */
-    uint64_t term;  /* highest that is durable in the store */
+    uint64_t lease_count; /* only a leader can raise it, so a lower one shows a revert (H8) */
+    bool has_lease;       /* as last logged */
+    uint64_t term;        /* highest that is durable in the store */
     uint64_t term_wanted, index_wanted;
     uint16_t level, level_wanted;   /* durable in the label; on its way there */
     uint64_t term_told, index_told; /* the log position in the last heartbeat reply */

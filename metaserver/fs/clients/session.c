@@ -29,16 +29,27 @@ bool session_exists(struct fs_view *v, uint64_t session)
     return row_get(v, key_of_u64(TABLE_WINDOWS, session), &value) == 0;
 }
 
+/* Without index_seen. */
+static bool is_window_size(size_t size)
+{
+    return size == WINDOW_SIZE || size == WINDOW_BATCH_SIZE || size == WINDOW_PUT_SIZE;
+}
+
 int window_get(struct fs_view *v, uint64_t session, struct session_window *ret)
 {
     struct slice value;
     int status = row_get(v, key_of_u64(TABLE_WINDOWS, session), &value);
-    if (status == 0 && value.size != WINDOW_SIZE && value.size != WINDOW_BATCH_SIZE &&
-        value.size != WINDOW_PUT_SIZE)
-        status = -ERR_CORRUPT;
+    uint64_t index_seen = 0;
     if (status)
         return status;
-    *ret = (struct session_window){.lowest = load_u64(value.data),
+    if (is_window_size(value.size - sizeof index_seen)) {
+        value.size -= sizeof index_seen;
+        index_seen = load_u64(value.data + value.size);
+    }
+    if (!is_window_size(value.size))
+        return -ERR_CORRUPT;
+    *ret = (struct session_window){.index_seen = index_seen,
+                                   .lowest = load_u64(value.data),
                                    .number = load_u64(value.data + 8),
                                    .generation = load_u32(value.data + 16)};
     if (value.size >= WINDOW_BATCH_SIZE) {
@@ -54,7 +65,7 @@ int window_get(struct fs_view *v, uint64_t session, struct session_window *ret)
 void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
 {
     static const uint8_t none[sizeof w->skipped];
-    uint8_t row[WINDOW_PUT_SIZE];
+    uint8_t row[WINDOW_PUT_SIZE + sizeof w->index_seen];
     size_t size = w->batch ? WINDOW_BATCH_SIZE : WINDOW_SIZE;
     if (memcmp(w->skipped, none, sizeof none) != 0)
         size = WINDOW_PUT_SIZE;
@@ -64,6 +75,10 @@ void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
     store_u64(row + 20, w->batch);
     row[28] = w->batch_done;
     memcpy(row + WINDOW_BATCH_SIZE, w->skipped, sizeof w->skipped);
+    if (w->index_seen != 0) {
+        store_u64(row + size, w->index_seen);
+        size += sizeof w->index_seen;
+    }
     row_put(fs, key_of_u64(TABLE_WINDOWS, session), slice_of(row, size));
 }
 
@@ -353,6 +368,19 @@ int op_orphan_release(struct op *o, const struct msg_orphan_release *m)
     return reply_done(o);
 }
 
+int op_sessions_seen(struct op *o, const struct msg_sessions_seen *m)
+{
+    struct rec_session_seen seen;
+    struct session_window w;
+    for (struct slice at = m->sessions.raw; !o->check_only && rec_session_seen_next(&at, &seen);) {
+        if (window_get(o->view, seen.session, &w) != 0 || seen.index_seen <= w.index_seen)
+            continue;
+        w.index_seen = seen.index_seen;
+        window_put(o->fs, seen.session, &w);
+    }
+    return reply_done(o);
+}
+
 /* ---- queries of the leader ---- */
 
 uint64_t fs_sessions_end(const struct fs *fs)
@@ -369,7 +397,8 @@ int fs_session_progress(struct fs_view *v, uint64_t session, struct msg_session_
     int status = window_get(v, session, &w);
     if (status)
         return status;
-    *ret = (struct msg_session_progress_r){.sequence = w.batch, .lowest = w.lowest};
+    *ret = (struct msg_session_progress_r){
+        .sequence = w.batch, .lowest = w.lowest, .index_seen = w.index_seen};
     while (row_seek_of(v, TABLE_ANSWERS, session, ret->sequence + 1, &key, &value) == 0) {
         ret->sequence = key_u64(key, 9);
         if (ret->sequence == UINT64_MAX)

@@ -103,6 +103,8 @@ static bool may_be_set(const struct op *o, const struct msg_note_set *m)
 {
     if (m->kind == NOTE_CLOCK || m->kind == NOTE_CLOCKS_DISAGREE)
         return o->fs->state.level >= LEVEL_TIME_JUMPS;
+    if (m->kind == NOTE_REVERTED)
+        return o->fs->state.level >= LEVEL_REVERTS;
     if (m->kind == NOTE_ROLLED_BACK)
         return o->fs->state.level >= LEVEL_ROLLBACKS && fs_config(o->fs, CONFIG_hold_deletes);
     if (m->kind >= NOTE_ALERT_SENT && m->kind < NOTE_GATEWAY)

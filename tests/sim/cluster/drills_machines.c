@@ -23,6 +23,7 @@ static struct process *save_mount(void)
 
 static void revert_mount(struct process *p)
 {
+    site.has_reverted_mount = true;
     (void)mount_on_eviction(site.clients[0]);
     process_revert(p);
 }
@@ -57,10 +58,11 @@ static void a_reverted_mount_reuses_no_inode(void)
     EXPECT(sample_try(site.clients[1], &synced) == 0);
     struct sample later = sample_create("private/later", 3000);
     EXPECT(sample_try(site.clients[1], &later) == 0 && check_metadata());
+    EXPECT(health_says("CLIENT_REVERTED"));
 }
 
 /* The mount itself changes nothing between the snapshot and the revert. */
-static void a_reverted_mount_has_no_delegation(void)
+static void revert_holder_of_delegation(bool has_new_leader)
 {
     uint8_t data[100] = {1};
     struct sample log = sample_create("d/log", 1000);
@@ -73,11 +75,26 @@ static void a_reverted_mount_has_no_delegation(void)
     sample_store(&log, 1100, 100);
     site.clients[0] = first;
     world_sleep_us(2100 * MS); /* for two keep-alives */
+    if (has_new_leader) {
+        world_sleep_us(6 * SECOND);
+        daemon_kill(metaserver(0));
+        daemon_start(metaserver(0));
+    }
     revert_mount(p);
     if (mount_call(first, CALL(append, .handle = handle, .size = sizeof data, .data = data)) == 0)
         (void)sample_sync(handle);
     world_sleep_us(10 * SECOND);
-    EXPECT(sample_try(site.clients[1], &log) == 0);
+    EXPECT(sample_try(site.clients[1], &log) == 0 && health_says("CLIENT_REVERTED"));
+}
+
+static void a_reverted_mount_has_no_delegation(void)
+{
+    revert_holder_of_delegation(false);
+}
+
+static void a_new_leader_notices_a_reverted_mount(void)
+{
+    revert_holder_of_delegation(true);
 }
 
 /* The cluster is quiet, so the clone has missed nothing when it connects. Each mount may then get
@@ -91,6 +108,7 @@ static void a_clone_of_an_idle_mount_shares_no_reply(void)
     remount();
     world_sleep_us(20 * SECOND);
     must_call(session);
+    site.has_reverted_mount = true;
     for (unsigned i = 0; i < 2; i++)
         (void)mount_on_eviction(site.clients[i]);
     EXPECT(mount_call(site.clients[1], CALL(session, .other = session->other, .data = owner)) == 0);
@@ -104,6 +122,46 @@ static void a_clone_of_an_idle_mount_shares_no_reply(void)
     for (unsigned i = 0; i < 2; i++)
         EXPECT(statuses[i] != 0 || CAIRN("ls cairn:/%s", names[i]) == EXIT_GOOD);
     (void)sample_create("d/later", 3000);
+}
+
+/* ---- a chunkserver is reverted (H8) ---- */
+
+/* The world cannot revert a disk under a running process, so nothing is written meanwhile. To the
+ * leader that looks as if new writes had made up for the lost ones. Nor can the world stop the
+ * workers of a reverted process, so the drill restarts it just before the leader would. */
+static void revert_chunkserver(bool has_new_leader)
+{
+    struct batch b = batch_create();
+    struct process *p = chunkserver(1)->process;
+    make_leader(site.servers[0]);
+    world_sleep_us(20 * SECOND);
+    process_save(p);
+    world_sleep_us(has_new_leader ? 7 * SECOND : 2 * SECOND);
+    if (has_new_leader) {
+        daemon_kill(metaserver(0));
+        daemon_start(metaserver(0));
+    }
+    process_revert(p);
+    await_line(chunkserver(1), " register.done ");
+    world_sleep_us(200 * MS);
+    daemon_kill(chunkserver(1));
+    daemon_start(chunkserver(1));
+    world_sleep_us(20 * SECOND);
+    EXPECT(servers_with_problem("WENT_BACK") == 1u << 1);
+    batch_check(&b);
+    insist(GOOD, "disk accept s2.1");
+    expect_healing();
+    EXPECT(!health_says("WENT_BACK"));
+}
+
+static void a_reverted_chunkserver_is_reported(void)
+{
+    revert_chunkserver(false);
+}
+
+static void a_new_leader_notices_a_reverted_chunkserver(void)
+{
+    revert_chunkserver(true);
 }
 
 /* ---- clones (H10) ---- */
@@ -375,7 +433,10 @@ static void a_failed_allocation_fails_no_disk(void)
 const struct drill machine_drills[] = {
     DRILL(a_reverted_mount_reuses_no_inode, 2, 1, 2),
     DRILL(a_reverted_mount_has_no_delegation, 2, 1, 2),
+    DRILL(a_new_leader_notices_a_reverted_mount, 2, 1, 2, .metaservers = 1),
     DRILL(a_clone_of_an_idle_mount_shares_no_reply, 2, 1, 2),
+    DRILL(a_reverted_chunkserver_is_reported, 3, 1, 2, .metaservers = 3),
+    DRILL(a_new_leader_notices_a_reverted_chunkserver, 3, 1, 2, .metaservers = 3),
     DRILL(a_clone_stays_out, 3, 1, 2),
     DRILL(an_old_clone_boots_first, 3, 1, 2),
     DRILL(a_current_clone_boots_first, 3, 1, 2),

@@ -369,6 +369,8 @@ static void job_before_a_rollback(const char *command, uint64_t file_size, unsig
     roll_all_metaservers_back();
     chunkservers_start(0, away);
     world_sleep_us(2 * MINUTE);
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+    world_sleep_us(4 * MINUTE); /* beyond down_out */
     chunkservers_start(away, site.server_count);
     AWAIT(health_says("ROLLED_BACK"));
     world_sleep_us(2 * MINUTE);
@@ -386,6 +388,26 @@ static void no_cooling_after_a_rollback(void)
     job_before_a_rollback("storage set cairn:/d --cold 2+1 --after 0", MIB / 2, 1);
 }
 
+/* An election rolls nothing back, but a start of all metaservers may. */
+static void jobs_await_a_dead_disk_only_after_a_start(void)
+{
+    struct batch b = batch_create();
+    chunkservers_stop(3, 4);
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+    insist(GOOD, "replicas set 3 -r cairn:/d");
+    AWAIT(strstr(run_on(site.admin, MINUTE, "cairn job ls").text, " done "));
+
+    each_metaserver(daemon_stop);
+    each_metaserver(daemon_start);
+    insist(GOOD, "replicas set 2 -r cairn:/d --yes");
+    world_sleep_us(MINUTE);
+    EXPECT(strstr(run_on(site.admin, MINUTE, "cairn job show r-2").text, "down since the meta"));
+    insist(GOOD, "server drain s4 --yes");
+    AWAIT(strstr(run_on(site.admin, MINUTE, "cairn job show r-2").text, "done"));
+    chunkservers_start(3, 4);
+    batch_check(&b);
+}
+
 const struct drill rollback_drills[] = {
     DRILL(one_metaserver_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(two_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
@@ -399,5 +421,6 @@ const struct drill rollback_drills[] = {
     DRILL(no_resync_after_a_rollback, 3, 1, 3, .metaservers = 3),
     DRILL(no_change_of_layout_after_a_rollback, 3, 1, 2, .metaservers = 3),
     DRILL(no_cooling_after_a_rollback, 4, 1, 2, .metaservers = 3),
+    DRILL(jobs_await_a_dead_disk_only_after_a_start, 4, 1, 2, .metaservers = 3),
     {NULL, NULL, {0}},
 };

@@ -100,6 +100,7 @@ extern struct site {
     bool has_full_export;    /* one may be at its limit now */
     bool has_had_quota;      /* a tight one */
     bool has_forged;         /* a client has attacked a snapshot */
+    bool has_reverted_mount; /* or one that was cloned while it ran */
     bool has_gone_back;      /* the metadata was lost, and an older state came back */
     bool is_calm;            /* the faults are over and the cluster has healed: nothing may fail */
     uint64_t short_us;       /* when a disk was last nearly full; NEVER while one is */

@@ -49,6 +49,7 @@ static bool may_stay(const char *line, enum phase phase, bool is_code_too_wide)
         {"ROTTING", site.has_rotted},                    /* until the operator accepts the disk */
         {"DISK_LACKED", site.has_lost_headers},          /* the same */
         {"TORN_WRITES", site.has_torn_writes},           /* the same */
+        {"CLIENT_REVERTED", site.has_reverted_mount},    /* for a day */
         {"TRASH_SHORT", site.short_us != 0},             /* for an hour */
         {"BROKEN_PATH", !is_final},                      /* for ten minutes */
         {"BACKUP_OLD", times_passed_us() != 0 || times_may_have_jumped()},

@@ -503,6 +503,9 @@ static void reverted_process_restarts(void)
         CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
         CU_ASSERT_EQUAL(enroll_at(&a, "a", "127.0.0.1:2", a.incarnation), 0);
         a.write_bytes = is_reverted ? 1000 : 2000;
+        if (is_reverted) /* the log first gets a higher index than the disk has */
+            CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), -ERR_BUSY);
+        pause_ms(100);
         CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL),
                         is_reverted ? -ERR_OTHER_HISTORY : LEASE_MS);
     }
