@@ -228,6 +228,8 @@ static void on_peer(void *arg, struct rpc_peer *peer, bool is_up, const char *wh
     (void)why;
     if (is_up)
         last_figures_on_peer(m, peer);
+    else if (m->is_leader)
+        hashes_want_comparison(m);
 }
 
 static int start_driver(struct metaserver *m, struct err_text *why)

@@ -20,6 +20,7 @@
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/servers/job.h"
+#include "metaserver/members/state_hash.h"
 #include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
@@ -167,6 +168,7 @@ void meta_role_changed(void *arg, enum raft_role role, uint32_t leader, uint64_t
         chunkservers_stop(m);
         visits_stop(m);
         status_stop(m);
+        hashes_want_comparison(m);
     }
     if (leads && !m->is_leader) {
         m->is_leader = true;

@@ -8,6 +8,10 @@
  * A metaserver also asks for a comparison before it writes a checkpoint (checkpoint.c). The leader
  * then logs a *mark*, at which all keep their hash as at the start of an interval.
  *
+ * So does a leader that has lost a connection, or its place other than by a transfer. Its machine
+ * may have been reverted with its memory (H8). It then uses indexes of its term a second time, and
+ * Raft takes the followers' lost entries for the new ones.
+ *
  * The index 0 has no hash. In a meta_hash message it asks for a mark, and in a state_hash command
  * it is the mark. */
 #include "metaserver/members/state_hash.h"
@@ -30,9 +34,17 @@ static void send_report(struct metaserver *m)
     raft_driver_broadcast(m->driver, MESSAGE_OF(meta_hash, &report));
 }
 
+void hashes_want_comparison(struct metaserver *m)
+{
+    struct raft_status raft;
+    raft_driver_status(m->driver, &raft);
+    if (raft.role == RAFT_LEADER || raft.handover_term != raft.term)
+        m->hash_wanted = raft.last_index + 1;
+}
+
 static void ask_for_mark(struct metaserver *m)
 {
-    if (!m->wants_comparison) {
+    if (!m->wants_comparison && m->hash_agreed >= m->hash_wanted) {
         m->hash_asked_ms = 0;
     } else if (m->hash_asked_ms == 0 || loop_now_ms() >= m->hash_asked_ms + ASK_AGAIN_MS) {
         m->hash_asked_ms = loop_now_ms();

@@ -116,7 +116,8 @@ struct metaserver {
     uint64_t hash_proposed, hash_sent, hash_sent_ms;
     uint64_t hash_agreed;   /* the state before this index was the majority's; 0 = unknown */
     bool wants_comparison;  /* a checkpoint waits until hash_agreed has passed the last one */
-    uint64_t hash_asked_ms; /* when this node last asked for that comparison; 0 = not yet */
+    uint64_t hash_wanted;   /* a comparison is due until hash_agreed has reached it; 0 = none */
+    uint64_t hash_asked_ms; /* when this node last asked for a comparison; 0 = not yet */
     bool is_mark_wanted;    /* a metaserver has asked since the last tick */
     bool is_difference_logged;
     struct peer_hash {

@@ -6,6 +6,7 @@
 #include "metaserver/raft/raft.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
 #include "tests/world/files.h"
+#include "tests/world/tcp.h"
 
 enum { WITHIN_MS = 30000, FLOOD = 100 };
 
@@ -215,6 +216,24 @@ static void a_wrong_state_spares_one_checkpoint(void)
     daemons_wait_all_up();
 }
 
+/* H8: a revert breaks the leader's connections, and its next entries may differ from those of the
+ * followers. The changed state stands for such entries. No further change comes. */
+static void a_leader_with_broken_connections_is_compared(void)
+{
+    unsigned odd = daemons_leader();
+    daemons_kill(odd, SIGKILL);
+    change_state(odd);
+    daemons_start(odd);
+    daemons_wait_all_up();
+    make_leader(odd);
+    CU_ASSERT_EQUAL(daemons_end(odd, 5000), PROCESS_RUNS);
+    tcp_reset_all(daemons_host(odd));
+    CU_ASSERT_EQUAL_FATAL(daemons_end(odd, 5000), PROCESS_SIGNALED + SIGABRT);
+    CU_ASSERT(daemons_has_said(odd, "meta.diverged"));
+    daemons_start(odd);
+    daemons_wait_all_up();
+}
+
 /* R29: in the log each of these would end all metaservers. */
 static void later_levels_are_refused(void)
 {
@@ -236,4 +255,5 @@ CU_TestInfo daemon_state_tests[] = {
     {"hashes_are_told_and_compared", hashes_are_told_and_compared},
     {"odd_leader_ends_alone", odd_leader_ends_alone},
     {"a_wrong_state_spares_one_checkpoint", a_wrong_state_spares_one_checkpoint},
+    {"a_leader_with_broken_connections_is_compared", a_leader_with_broken_connections_is_compared},
     CU_TEST_INFO_NULL};
