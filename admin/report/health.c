@@ -92,7 +92,8 @@ static void count_servers(const struct msg_status_r *s, struct health_report *r)
     free(rows);
 }
 
-/* Sums the figures of all targets. True if some are away, and all of those on purpose. */
+/* Sums the figures of all targets. True if some are away, and all of those are in maintenance. A
+ * drained target does not count: it had no copies, so its absence explains no missing ones. */
 static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
 {
     struct slice cursor = s->targets.raw;
@@ -100,9 +101,11 @@ static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
     unsigned away = 0, on_purpose = 0;
     while (rec_target_status_next(&cursor, &t)) {
         add_figures(&t, r);
-        away += t.state != TARGET_UP;
-        on_purpose += t.state != TARGET_UP && t.state != TARGET_FAILED &&
-                      (t.admin == TARGET_MAINTENANCE || (t.admin && t.slots == 0));
+        bool has_failed = t.state == TARGET_FAILED;
+        if (t.state == TARGET_UP || (t.admin == TARGET_DRAINING && t.slots == 0 && !has_failed))
+            continue;
+        away++;
+        on_purpose += t.admin == TARGET_MAINTENANCE && !has_failed;
     }
     /* Several targets may report parts of the same lost cold chunk. */
     if (s->lost_repeats < r->figures.lost_chunks)

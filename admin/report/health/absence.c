@@ -418,7 +418,7 @@ static struct health_line join_cause(const struct msg_status_r *s, struct health
     return line;
 }
 
-/* Reports degraded data. `is_on_purpose`: all absent targets are in maintenance or drained. A
+/* Reports degraded data. `is_on_purpose`: targets in maintenance are the only cause. A
  * last copy is an error while the leader rebuilds nothing (D26), because the risk then does not
  * end by itself. */
 void health_judge_copies(const struct msg_status_r *s, bool is_on_purpose, struct health_report *r)

@@ -370,6 +370,11 @@ static void orders_are_no_alarm(void)
     expect_one(HEALTH_WARN, "SERVER_DOWN  c1");
     targets[0].slots = 0; /* drained, and switched off */
     CU_ASSERT_EQUAL(judge().line_count, 0);
+    status.shards_under = status.shards_last_copy = 1; /* it is no excuse for missing copies */
+    expect_one(HEALTH_WARN, "LAST_COPY  ");
+    targets[1].state = TARGET_DOWN;
+    targets[1].admin = TARGET_MAINTENANCE;
+    CU_ASSERT_EQUAL(judge().health, HEALTH_OK);
     targets[0] = targets[1];
 }
 
