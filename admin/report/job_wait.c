@@ -22,6 +22,7 @@
 #include "admin/requests/path.h"
 #include "admin/report/health.h"
 #include "admin/report/job_text.h"
+#include "admin/report/take_out.h"
 
 #include "common/base/banned.h"
 
@@ -349,10 +350,13 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
         (void)printf("\n");
         return EXIT_GOOD;
     }
-    if (is_safe)
+    const char *verdict = is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT";
+    bool must_keep = take_out_must_keep(now);
+    if (is_safe && must_keep)
+        (void)printf("  %s: %s, but NOT to erase", w->set->text, verdict);
+    else if (is_safe)
         (void)printf("  %s %s no needed data: %s", w->set->text,
-                     w->words.count > 1 ? "hold" : "holds",
-                     is_whole ? "SAFE TO POWER OFF" : "SAFE TO TAKE OUT");
+                     w->words.count > 1 ? "hold" : "holds", verdict);
     (void)printf("\n");
     if (lost > 0)
         (void)printf("note: the cluster has %llu lost %s, for which no server had a complete copy; "
@@ -364,7 +368,9 @@ static int say_drained(const struct job_wait *w, const struct rec_job_info *job,
         return say_may_have_lost(w);
     if (needed)
         return say_needed(w, needed);
-    if (node)
+    if (must_keep)
+        take_out_say_keep(w->set->text);
+    else if (node)
         (void)printf(
             "note: the metaserver m%u runs there; if the machine is removed permanently: sudo "
             "cairn server retire %s\n",

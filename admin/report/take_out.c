@@ -2,6 +2,7 @@
 #include "admin/report/take_out.h"
 
 #include "admin/requests/admin.h"
+#include "admin/report/health.h"
 #include "admin/report/job_text.h"
 
 #include "common/base/banned.h"
@@ -33,6 +34,19 @@ int take_out_begin(struct job_wait *w)
     if (drain.is_paused)
         (void)fprintf(stderr, "the job is paused; to resume it: cairn job resume %s\n", name);
     return EXIT_GOOD;
+}
+
+bool take_out_must_keep(const struct msg_status_r *s)
+{
+    return health_note(s, NOTE_FILES_CHECKED).count > 0 || health_check_is_due(s, UINT64_MAX);
+}
+
+void take_out_say_keep(const char *names)
+{
+    (void)printf(
+        "note: files may be damaged, and %s may have their last good copies\n"
+        "  do not erase anything there until this command finds no damage: cairn damage ls\n",
+        names);
 }
 
 int take_out_end(struct blocking_client *client, const struct target_set *set)

@@ -300,7 +300,11 @@ static void finish_replacement(struct change *c)
     int lock = host_disks_lock();
     exit_if_failed(drop_line(c, c->old.text));
     unlock(lock);
-    enter_say("removed", "%s   the old disk holds no needed data", c->old.text);
+    bool must_keep = take_out_must_keep(status_or_die(c->client));
+    enter_say("removed", "%s%s", c->old.text,
+              must_keep ? "" : "   the old disk holds no needed data");
+    if (must_keep)
+        take_out_say_keep("the old disk");
 }
 
 static void say_what_follows(const struct change *c, bool is_replacement)

@@ -268,6 +268,8 @@ static void finish(const struct retirement *r)
         (void)printf("Before you use a retired machine for something else, run this on it:\n"
                      "  sudo systemctl disable --now cairn-chunkserver cairn-metaserver\n");
     print_duties(r); /* again: the drain may have taken days */
+    if (take_out_must_keep(&r->status))
+        take_out_say_keep(r->first.text);
     (void)printf("%s: SAFE TO POWER OFF\n", r->first.text);
 }
 

@@ -11,6 +11,7 @@
 #include "tools/cmd/commands.h"
 #include "admin/report/job_text.h"
 #include "admin/report/server_text.h"
+#include "admin/report/take_out.h"
 
 enum { MAINTENANCE_MS = 30 * 60 * 1000 };
 
@@ -315,9 +316,12 @@ static int remove_named(const struct arguments *a, enum naming naming)
         die_of_refused_removal(&s, why.text);
     if (status != 0)
         die(exit_of(status), "%s cannot be removed: %s", s.set.text, why.text);
+    bool must_keep = take_out_must_keep(&s.status);
     /* A successor may use the same directory. */
     (void)printf("%s%s\n", gone_text(&s.set, successors, "removed", gone),
-                 successors ? "" : "; its data directory is no longer needed");
+                 successors || must_keep ? "" : "; its data directory is no longer needed");
+    if (must_keep)
+        take_out_say_keep(s.set.text);
     return EXIT_GOOD;
 }
 

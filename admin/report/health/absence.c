@@ -21,6 +21,7 @@
 #include "admin/report/health.h"
 #include "admin/report/job_text.h"
 #include "admin/report/server_text.h"
+#include "admin/report/take_out.h"
 
 #include "common/base/banned.h"
 
@@ -82,15 +83,15 @@ static const char *metas_phrase(const struct msg_status_r *s, const struct rec_t
     return ret_text;
 }
 
-/* True if the cluster has lost chunks. An absent disk may then have their only good bytes as
- * strays (E8), so no line may advise removing it. */
+/* True if the cluster has lost chunks, or may have. An absent disk may then have their only good
+ * bytes as strays (E8), so no line may advise removing it. */
 static bool is_anything_lost(const struct msg_status_r *s)
 {
     struct rec_target_status t;
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         if (t.state == TARGET_UP && t.figures.lost_chunks > 0)
             return true;
-    return false;
+    return take_out_must_keep(s);
 }
 
 static const char *rebuild_phrase(const struct msg_status_r *s, const struct rec_target_status *t,

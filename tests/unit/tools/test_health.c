@@ -378,6 +378,21 @@ static void orders_are_no_alarm(void)
     targets[0] = targets[1];
 }
 
+/* D32: a server without slots may have the last copy of a damaged file. */
+static void damage_keeps_dead_servers(void)
+{
+    struct rec_note check = {.kind = NOTE_FILES_CHECKED, .table_version = 1};
+    healthy();
+    status.notes = (struct wire_list){.count = 1, .items = &check};
+    targets[0].state = TARGET_DOWN;
+    CU_ASSERT_TRUE(says("cairn server retire"));
+    check.count = 1;
+    struct health_report r = judge();
+    CU_ASSERT_EQUAL_FATAL(r.line_count, 2);
+    CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[1].text, "it may hold data that the cluster has lost"));
+    CU_ASSERT_PTR_NULL(strstr(r.lines[1].text, "retire"));
+}
+
 /* A drain that cannot go on warns, one that does not run does not. */
 static void blocked_jobs_warn(void)
 {
@@ -579,6 +594,7 @@ static void gateways_need_a_standby(void)
     T(lost_copies_and_checkpoints)             \
     T(one_voter_on_three_machines_is_an_alarm) \
     T(orders_are_no_alarm)                     \
+    T(damage_keeps_dead_servers)               \
     T(a_late_schedule_warns)                   \
     T(blocked_jobs_warn)                       \
     T(checks_of_files_are_judged)              \

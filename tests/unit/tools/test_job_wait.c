@@ -30,6 +30,7 @@ static struct leader {
     bool is_silent;       /* it does not tell its status */
     bool is_new;          /* its first status is from before the heartbeats */
     uint64_t lost_chunks; /* that the heartbeats report */
+    uint32_t damaged;     /* files that the last check has found */
     bool json;            /* is wanted of the command, */
     bool is_exact;        /* which is `cairn disk drain`, */
     unsigned patience_ms; /* or `cairn replicas set` when this is not 0 */
@@ -77,7 +78,10 @@ static void answer_status(struct rpc_request *take_request)
     struct rec_target_status targets[] = {
         {.target = 3, .name = slice_str("c3"), .state = TARGET_UP, .admin = TARGET_DRAINING},
         {.target = 9, .name = slice_str("c3"), .state = TARGET_UP, .slots = 5}};
+    struct rec_note check = {
+        .kind = NOTE_FILES_CHECKED, .table_version = 1, .count = leader.damaged};
     struct msg_status_r status = {
+        .notes = {.count = 1, .items = &check},
         .targets = {.count = leader.is_replaced ? 2 : 1, .items = targets}};
     struct bytes out = {0};
     if (leader.is_replaced)
@@ -224,6 +228,17 @@ static void new_leader_is_asked_again(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(fake_out, "the cluster has 1 lost chunk"));
 }
 
+/* D32: no target reports a chunk whose file and index entry are both gone. */
+static void damage_forbids_erasing(void)
+{
+    static const struct answer script[] = {{.state = JOB_DONE, .done = 100}};
+    int status = run_with((struct leader){.script = script, .count = 1, .damaged = 1}, false);
+    CU_ASSERT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_GOOD);
+    CU_ASSERT_EQUAL(count_of(fake_out, "no needed data"), 0);
+    CU_ASSERT_EQUAL(count_of(fake_out, "server remove"), 0);
+    CU_ASSERT_EQUAL(count_of(fake_out, "do not erase"), 1);
+}
+
 /* Events for scripts; what is blocked is told when it changes, and once. */
 static void events_are_lines(void)
 {
@@ -337,6 +352,7 @@ static void lost_files_are_told(void)
     T(done_names_its_targets)    \
     T(replaced_disk_is_not_safe) \
     T(new_leader_is_asked_again) \
+    T(damage_forbids_erasing)    \
     T(events_are_lines)          \
     T(cancelled_says_what_is)    \
     T(unknown_is_not_done)       \
