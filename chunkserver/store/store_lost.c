@@ -226,6 +226,9 @@ static void fill_lost(struct chunk *c, const struct chunk_header *was)
 /* Creates a file in trash/ that will become the chunk file `name`. `ret_made` is its name there. */
 int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME_SIZE], int *ret_fd)
 {
+    *ret_fd = -1;
+    if (!names_ensure_trash(s))
+        return -ERR_NO_SPACE;
     store_trash_name("", name, ret_made);
     size_t size = strlen(ret_made);
     CHECK(size + 1 < TRASH_NAME_SIZE);
@@ -278,6 +281,8 @@ int store_keep(struct store *s, const struct chunk_id *id)
     store_file_name(&e, name);
     if (fstatat(s->root, name, &st, 0) != 0)
         return -ERR_IO;
+    if (!names_ensure_trash(s))
+        return -ERR_NO_SPACE;
     const char *file = store_split_name(name, dir);
     (void)snprintf(kept, sizeof kept, TRASH_KEPT "%llu.%s.%s", (unsigned long long)st.st_mtime, dir,
                    file);

@@ -12,6 +12,7 @@
  * Each operation holds the lock `names` for reading, and a move holds it for writing. An operation
  * that fails calls free_name, and is repeated once if that succeeds. Functions that return an int
  * return 0 or an errno. */
+#define _GNU_SOURCE
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -244,9 +245,29 @@ bool names_is_bad_trash(struct store *s, const char *name, int error)
     return true;
 }
 
+/* A deleted directory refuses each new name with ENOENT. The new one takes over the descriptor's
+ * number, because other threads use that without a lock. */
+bool names_ensure_trash(struct store *s)
+{
+    struct stat st;
+    if (fstat(s->trash, &st) != 0 || st.st_nlink > 0)
+        return true;
+    (void)mkdirat(s->root, "trash", 0700); /* another thread may have made it */
+    int fd = openat(s->root, "trash", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_made = dup3(fd, s->trash, O_CLOEXEC) >= 0;
+    if (fsync(s->root) != 0)
+        (void)store_fail(s, "flush of the new trash/", errno);
+    (void)close(fd);
+    return is_made;
+}
+
 /* Renames a chunk file to `kept` in trash/. A missing file is a success. */
 int names_to_trash(struct store *s, const char *name, const char *kept)
 {
+    if (!names_ensure_trash(s))
+        return ENOSPC;
     int error = rename_once(s, s->root, name, s->trash, kept);
     if (error == 0 || error == ENOENT)
         return 0;

@@ -663,6 +663,8 @@ int names_open(struct store *s, const char *name, int flags, int *ret_fd);
 int names_remove(struct store *s, const char *name);
 int names_to_trash(struct store *s, const char *name, const char *kept);
 int names_from_trash(struct store *s, const char *kept, const char *name);
+/* Makes trash/ again if it was deleted. False if that fails. */
+bool names_ensure_trash(struct store *s);
 /* True if this errno means a bad inode, and not a missing disk. */
 bool names_is_bad_inode(struct store *s, int error);
 /* Of names_open: the same, or the inode has turned into a directory or a symbolic link. */

@@ -49,6 +49,22 @@ int sys_dup(int fd)
     return process_install(sys_process(), d);
 }
 
+SYS(dup3);
+int sys_dup3(int fd, int to, int flags)
+{
+    struct process *p = sys_process();
+    struct description *d = process_description(p, fd), *old = process_description(p, to);
+    (void)flags;
+    if (!d)
+        return sys_status(-EBADF);
+    if (!old)
+        image_lacks("dup3 to a free descriptor");
+    d->references++;
+    p->descriptors[to] = d;
+    description_unref(old);
+    return to;
+}
+
 /* Only LMDB takes record locks. It gets them all, as a flock keeps other processes away. */
 SYS(fcntl);
 int sys_fcntl(int fd, int command, ...)

@@ -256,6 +256,28 @@ static void delete_and_quarantine(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
+static void remove_trash(void)
+{
+    char path[sizeof f.path + sizeof "/trash"];
+    uint32_t count;
+    (void)snprintf(path, sizeof path, "%s/trash", f.path);
+    CU_ASSERT_EQUAL(store_trash_purge(f.store, UINT64_MAX, &count), 0);
+    CU_ASSERT_EQUAL(rmdir(path), 0);
+}
+
+/* An operator who needs space removes trash/ itself, and not only the files in it. */
+static void deleted_trash_is_made_again(void)
+{
+    struct chunk_id a = id_of(1), b = id_of(2);
+    CU_ASSERT_EQUAL(put(1, 0, "a", 1, 1) | put(2, 0, "b", 1, 1), 0);
+    remove_trash();
+    CU_ASSERT_EQUAL(store_delete(f.store, &a, true), 0);
+    CU_ASSERT_TRUE(store_trash_bytes(f.store) > 0);
+    remove_trash();
+    CU_ASSERT_EQUAL(store_keep(f.store, &b), 0);
+    CU_ASSERT_TRUE(store_trash_bytes(f.store) > 0);
+}
+
 /* The non-blocking read serves what is in memory and says busy otherwise. */
 static void read_without_waiting(void)
 {
@@ -528,6 +550,7 @@ static void new_chunks_are_known_as_new(void)
     T(listings)                             \
     T(trash_from_the_future_ages)           \
     T(delete_and_quarantine)                \
+    T(deleted_trash_is_made_again)          \
     T(read_without_waiting)                 \
     T(refuses_what_is_not_its_target)       \
     T(older_label_is_another_process)       \
