@@ -105,7 +105,8 @@ static void repair_deleted(struct space *s)
 {
     struct metaserver *m = s->m;
     if (s->is_log_deleted)
-        raft_driver_die(m->driver, "a file of the log was deleted", -ERR_NO_ENTRY);
+        raft_driver_die(m->driver, "a file of the log was deleted, moved or replaced",
+                        -ERR_NO_ENTRY);
     if (s->is_member_deleted && meta_store_member_file(m) != 0)
         raft_driver_die(m->driver, "the file member was deleted", -ERR_NO_ENTRY);
     if (s->is_checkpoint_deleted && s->checkpoint_index == m->checkpoint.index)

@@ -207,11 +207,20 @@ int log_store_trim(struct log_store *store, uint64_t index)
     return log_store_recycle(store, index, false);
 }
 
-/* True if the open file has no name any more, or was truncated below this size. */
-static bool is_gone(int fd, uint64_t size_bytes)
+/* True if the open file was truncated below this size, or if the next start would not find it: it
+ * was deleted or moved, or a copy of the directory was mounted over it. */
+static bool is_gone(const struct log_store *store, int fd, const char *name, uint64_t size_bytes)
 {
-    struct stat st;
-    return fstat(fd, &st) == 0 && (st.st_nlink == 0 || (uint64_t)st.st_size < size_bytes);
+    char path[PATH_MAX];
+    struct stat st, named;
+    if (fstat(fd, &st) != 0)
+        return false;
+    if (st.st_nlink == 0 || (uint64_t)st.st_size < size_bytes)
+        return true;
+    (void)snprintf(path, sizeof path, "%s/%s", store->dir, name);
+    if (stat(path, &named) != 0)
+        return errno == ENOENT;
+    return named.st_dev != st.st_dev || named.st_ino != st.st_ino;
 }
 
 /* Asks by path, because the next start does. So it also finds a directory that was moved. */
@@ -233,11 +242,16 @@ static const struct log_segment *segment_at(struct log_store *store, size_t inde
 
 bool log_store_is_deleted(struct log_store *store)
 {
-    bool is_deleted = is_gone(store->vote_fd, LOG_VOTE_FILE_SIZE) || lacks_identity(store);
+    bool is_deleted =
+        is_gone(store, store->vote_fd, "vote", LOG_VOTE_FILE_SIZE) || lacks_identity(store);
     const struct log_segment *s;
     lock(&store->files_lock); /* no segment is recycled meanwhile */
-    for (size_t i = 0; !is_deleted && (s = segment_at(store, i)) != NULL; i++)
-        is_deleted = is_gone(s->fd, s->was_damaged ? 0 : store->segment_size_bytes);
+    for (size_t i = 0; !is_deleted && (s = segment_at(store, i)) != NULL; i++) {
+        char name[LOG_NAME_SIZE];
+        log_file_name_format(
+            &(struct log_file_name){.number = s->number, .first_batch = s->first_batch}, name);
+        is_deleted = is_gone(store, s->fd, name, s->was_damaged ? 0 : store->segment_size_bytes);
+    }
     unlock(&store->files_lock);
     if (is_deleted)
         (void)log_store_fail(store, -ERR_NO_ENTRY);

@@ -101,6 +101,15 @@ static void copy(const struct inode *from, struct inode *dir, const char *name)
     }
 }
 
+void files_move(struct host *h, const char *from, const char *to)
+{
+    struct place source = prepare(h, from), place = prepare(h, to);
+    CHECK(source.inode && !place.inode && source.inode->disk == place.dir->disk);
+    directory_move(source.dir, source.name, place.dir, place.name);
+    directory_flush(source.dir);
+    directory_flush(place.dir);
+}
+
 void files_copy(struct host *from_host, const char *from, struct host *to_host, const char *to)
 {
     const struct inode *source = path_find(from_host, from);

@@ -18,6 +18,8 @@ void files_overwrite(struct host *h, const char *path, uint64_t offset, struct s
 void files_remove(struct host *h, const char *path);
 /* Copies a file or a tree, with its holes. `to` must not exist. */
 void files_copy(struct host *from_host, const char *from, struct host *to_host, const char *to);
+/* Renames a file within its disk. `to` must not exist. */
+void files_move(struct host *h, const char *from, const char *to);
 /* Changes bits of one byte, as rot does. False if the file has no data there. */
 bool files_flip(struct host *h, const char *path, uint64_t offset, uint8_t bits);
 /* A write-out of the file fails, and no later call reports that. */

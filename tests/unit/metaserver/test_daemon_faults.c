@@ -263,6 +263,21 @@ static void remove_identity(void *host, const char *path)
         files_remove(host, path);
 }
 
+static void move_segment(void *host, const char *path)
+{
+    if (strstr(path, "/log/log-"))
+        files_move(host, path, DAEMON_DATA "/moved");
+}
+
+/* The open file keeps a name, as it does when a copy of the directory is mounted over it. */
+static void swap_vote(void *host, const char *path)
+{
+    if (!strstr(path, "/log/vote"))
+        return;
+    files_move(host, path, DAEMON_DATA "/moved");
+    files_copy(host, DAEMON_DATA "/moved", host, path);
+}
+
 static void add_path(void *paths, const char *path)
 {
     bytes_append(paths, path, strlen(path) + 1);
@@ -300,6 +315,8 @@ static void removed_log_ends_it(void)
     expect_end_by(remove_segment);
     expect_end_by(empty_segment);
     expect_end_by(remove_identity);
+    expect_end_by(move_segment);
+    expect_end_by(swap_vote);
 }
 
 static void count_file(void *count, const char *path)
