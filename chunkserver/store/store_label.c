@@ -264,20 +264,23 @@ bool store_disk_answers(struct store *s)
     return label_read(s->label_fd, &l, NULL) == 0;
 }
 
-static bool is_deleted(int fd)
+/* True if the open file was deleted, moved or replaced, so that the next start would miss it. */
+static bool is_gone(const struct store *s, int fd, const char *name)
 {
-    struct stat st;
-    return fstat(fd, &st) == 0 && st.st_nlink == 0;
+    struct stat st, named;
+    if (fstatat(s->root, name, &named, 0) != 0)
+        return errno == ENOENT;
+    return fstat(fd, &st) == 0 && st.st_ino != named.st_ino;
 }
 
 /* Fails the target if its label or its journal was deleted. After `rm -r`, the open label and index
  * would still answer for chunks that are gone. Commits to a deleted journal are not durable. */
 int store_check_present(struct store *s)
 {
-    if (is_deleted(s->label_fd))
-        return store_fail(s, "the label was deleted", ENOENT);
-    if (atomic_load(&s->journal.is_ready) && is_deleted(s->journal.file.fd))
-        return store_fail(s, "the journal was deleted", ENOENT);
+    if (is_gone(s, s->label_fd, "label"))
+        return store_fail(s, "the label was deleted or moved", ENOENT);
+    if (atomic_load(&s->journal.is_ready) && is_gone(s, s->journal.file.fd, JOURNAL_FILE))
+        return store_fail(s, "the journal was deleted or moved", ENOENT);
     return store_failed(s, NULL);
 }
 

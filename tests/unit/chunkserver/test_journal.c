@@ -551,7 +551,19 @@ static void deleted_journal_fails_the_target(void)
     tear_down();
 }
 
+static void moved_journal_fails_the_target(void)
+{
+    set_up_with_journal();
+    files_move(fixture_host(), JOURNAL, JOURNAL ".old");
+    CU_ASSERT_EQUAL(store_probe(t.store, false), -ERR_TARGET_FAILED);
+    cut_power();
+    files_move(fixture_host(), JOURNAL ".old", JOURNAL);
+    CU_ASSERT_EQUAL_FATAL(start(), 0);
+    tear_down();
+}
+
 CU_TestInfo journal_tests[] = {
+    {"moved_journal_fails_the_target", moved_journal_fails_the_target},
     {"deleted_journal_fails_the_target", deleted_journal_fails_the_target},
     {"resolved_suspect_has_no_stale_crcs", resolved_suspect_has_no_stale_crcs},
     {"small_commit_takes_one_flush", small_commit_takes_one_flush},
