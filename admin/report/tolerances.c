@@ -1,7 +1,11 @@
 /* Reports fault tolerance; see tolerances.h. */
 #include "admin/report/tolerances.h"
 
+#include <stdlib.h>
+
 #include "common/base/tolerance.h"
+#include "common/base/xalloc.h"
+#include "admin/requests/targets.h"
 
 #include "common/base/banned.h"
 
@@ -61,11 +65,55 @@ json_t *tolerances_json(const struct msg_status_r *s)
                      (json_int_t)s->zone_count, "layouts", layouts);
 }
 
+/* The leader places copies by the option `host`, and believes it. Addresses show two mistakes: one
+ * value on all machines, and two values on one. A cluster on a single machine has no better
+ * choice. */
+static void judge_hosts(const struct msg_status_r *s, struct health_report *r)
+{
+    struct seat {
+        struct slice machine, host;
+    } *seats = xcalloc(s->targets.count + 1, sizeof *seats);
+    struct rec_target_status t;
+    struct slice split = slice_of(NULL, 0); /* a machine with two values */
+    unsigned count = 0;
+    bool has_two_machines = false, has_two_hosts = false;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);) {
+        struct seat seat = {machine_of(t.address), t.host};
+        /* The address of an absent target may belong to another machine by now. */
+        if (t.state != TARGET_UP || seat.machine.size == 0 || seat.host.size == 0)
+            continue;
+        for (unsigned i = 0; i < count; i++)
+            if (slice_equal(seats[i].machine, seat.machine) &&
+                !slice_equal(seats[i].host, seat.host))
+                split = seat.machine;
+        seats[count++] = seat;
+        has_two_machines |= !slice_equal(seats[0].machine, seat.machine);
+        has_two_hosts |= !slice_equal(seats[0].host, seat.host);
+    }
+    free(seats);
+    if (!has_two_machines || (has_two_hosts && split.size == 0))
+        return;
+    char text[HEALTH_LINE_MAX];
+    if (has_two_hosts)
+        (void)snprintf(text, sizeof text,
+                       "TOO_NEAR  the chunkservers at %.*s have different values of the option "
+                       "host, so that machine can get all copies of a file; give them the same "
+                       "value in chunkserver.conf, and restart them",
+                       (int)split.size, (const char *)split.data);
+    else
+        (void)snprintf(text, sizeof text,
+                       "TOO_NEAR  all chunkservers have the same value of the option host, so one "
+                       "machine can get all copies of a file; give each machine its own value in "
+                       "chunkserver.conf, and restart the chunkservers one at a time");
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
 /* Disks that are down have lines of their own, so this one judges only the placement. */
 void health_judge_tolerances(const struct msg_status_r *s, struct health_report *r)
 {
     char text[HEALTH_LINE_MAX];
     struct rec_table_tolerance t;
+    judge_hosts(s, r);
     for (struct slice at = s->tolerances.raw; rec_table_tolerance_next(&at, &t);) {
         if (!tolerance_is_below(tolerance_unpack(t.placed), tolerance_unpack(t.wanted)))
             continue;

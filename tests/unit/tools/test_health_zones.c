@@ -49,6 +49,26 @@ static void a_lost_zone_is_one_line(void)
     expect_one(HEALTH_WARN, "ZONE_UNREACHABLE  zone west is running, but its link");
 }
 
+/* The leader knows machines only by the option `host`. */
+static void wrong_hosts_warn(void)
+{
+    healthy();
+    targets[2] = targets[1];
+    targets[2].target = target_count = 3;
+    targets[0].address = slice_str("10.0.0.1:7101");
+    targets[1].address = slice_str("10.0.0.1:7102");
+    targets[2].address = slice_str("10.0.0.1:7103");
+    targets[0].host = targets[1].host = targets[2].host = slice_str("n1");
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    targets[2].address = slice_str("10.0.0.2:7101");
+    expect_one(HEALTH_WARN, "TOO_NEAR  all chunkservers");
+    targets[2].host = slice_str("n2");
+    CU_ASSERT_EQUAL(judge().line_count, 0);
+    targets[1].host = slice_str("n1b");
+    expect_one(HEALTH_WARN, "TOO_NEAR  the chunkservers at 10.0.0.1 ");
+}
+
 CU_TestInfo tests_health_zones[] = {{"a_quorum_in_one_zone_warns", a_quorum_in_one_zone_warns},
                                     {"a_lost_zone_is_one_line", a_lost_zone_is_one_line},
+                                    {"wrong_hosts_warn", wrong_hosts_warn},
                                     CU_TEST_INFO_NULL};
