@@ -516,22 +516,24 @@ static int start_chunks(const struct host *h, const struct key *key)
     if (code != EXIT_GOOD)
         return code;
     uint64_t end = loop_now_ms() + ENTER_MS;
-    while ((status = fetch_survey(client, h, &s, &why)) != 0 || s.up < wanted) {
+    while (fetch_survey(client, h, &s, &why) != 0 || s.up < wanted) {
         if (loop_now_ms() > end)
             break;
         (void)usleep(POLL_US);
     }
-    if (status != 0 || s.up < wanted)
+    if (s.up > 0)
+        code = check_targets(client, h, key, &s);
+    /* A repeated join must not stop the good disks of a server because another one is missing. */
+    bool is_serving = code == EXIT_GOOD && has_data && s.up > 0;
+    if (code == EXIT_GOOD && s.up < wanted)
         code = complain_text(EXIT_NO_LEADER,
                              "%u of %u %s up after %d s\n"
                              "  check the log of cairn-chunkserver, then run this command again",
                              s.up, wanted, text_plural(wanted, "disk is", "disks are"),
                              ENTER_MS / 1000);
-    else
-        code = check_targets(client, h, key, &s);
     if (code == EXIT_GOOD)
         say_targets(&s, has_data);
-    else
+    else if (!is_serving)
         (void)host_stop(h, DEV_CHUNK, &why); /* it must not get data that clients cannot read */
     if (code == EXIT_GOOD)
         code = check_classes(h, &s);
