@@ -78,20 +78,27 @@ static bool are_two_clusters(const char *one, const char *other)
            memcmp(&a.key.cluster, &b.key.cluster, sizeof a.key.cluster) != 0;
 }
 
+/* A mount decides the cluster, so --cluster must not name another. */
+static int check_option(const struct arguments *a, const char *cluster)
+{
+    const char *named = option_text(a, "cluster");
+    if (!named || !*cluster || strcmp(named, cluster) == 0 || !are_two_clusters(named, cluster))
+        return EXIT_GOOD;
+    return complain_text(EXIT_USAGE,
+                         "the path is in a mount of the cluster %s, but --cluster names "
+                         "another one\n  omit --cluster, or write cairn:/PATH",
+                         cluster);
+}
+
 int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
                  char ret_cluster[CLUSTER_TEXT_MAX])
 {
     struct place *places = xcalloc(a->word_count, sizeof *places);
-    const char *named = option_text(a, "cluster");
     int code = parse_words(a, first, places);
     if (code == EXIT_GOOD)
         code = find_cluster(a, first, places, ret_cluster);
-    if (code == EXIT_GOOD && named && *ret_cluster && strcmp(named, ret_cluster) != 0 &&
-        are_two_clusters(named, ret_cluster))
-        code = complain_text(EXIT_USAGE,
-                             "the path is in a mount of the cluster %s, but --cluster names "
-                             "another one\n  omit --cluster, or write cairn:/PATH",
-                             ret_cluster);
+    if (code == EXIT_GOOD)
+        code = check_option(a, ret_cluster);
     if (code == EXIT_GOOD)
         *ret_places = places;
     else
@@ -120,6 +127,8 @@ int places_parse_copy(const struct arguments *a, struct place **ret_places,
     *ret_source = '\0';
     if (code == EXIT_GOOD)
         code = find_cluster(are_two ? &sources : a, 0, places, are_two ? ret_source : ret_cluster);
+    if (code == EXIT_GOOD && !are_two)
+        code = check_option(a, ret_cluster);
     if (code == EXIT_GOOD)
         *ret_places = places;
     else

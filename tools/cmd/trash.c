@@ -1,5 +1,6 @@
 /* cairn trash: list, restore and purge removed files; turn the trash off and on for a directory. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -7,6 +8,7 @@
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
 #include "tools/cli/ask.h"
+#include "tools/cli/places.h"
 #include "tools/cmd/commands.h"
 #include "admin/report/owners.h"
 #include "tools/trash/limits.h"
@@ -53,6 +55,18 @@ static bool is_remote(const char *word)
 }
 
 /* Connects, unless the path is in a mount. */
+/* Dies if the word is in a mount of another cluster than --cluster names. */
+static void check_cluster(struct run *r)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct place *place;
+    struct arguments only_word = *r->a;
+    only_word.words = &r->word;
+    only_word.word_count = 1;
+    exit_if_failed(places_parse(&only_word, 0, &place, cluster));
+    free(place);
+}
+
 static struct run *run_begin(const struct arguments *a)
 {
     struct run *r = scratch(sizeof *r);
@@ -61,6 +75,8 @@ static struct run *run_begin(const struct arguments *a)
     (void)caller_self(); /* before there are threads */
     if (is_remote(r->word))
         r->client = open_session(command_cluster(a));
+    else if (option_given(a, "cluster"))
+        check_cluster(r);
     return r;
 }
 
