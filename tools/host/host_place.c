@@ -122,6 +122,11 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
                              "refused: no disk is mounted at %s%s\n"
                              "  mount the disk, and add it to /etc/fstab",
                              word, is_on("/", p.device) ? ", which is on the system disk" : "");
+    if (!is_target && host_place_is_foreign(real, NULL))
+        return complain_text(EXIT_REFUSED,
+                             "refused: %s is the data directory of a disk\n"
+                             "  specify the directory where the disk is mounted",
+                             word);
     const char *unfit = is_target ? NULL : kernel_copy_on_write_name(real);
     if (unfit)
         return complain_text(

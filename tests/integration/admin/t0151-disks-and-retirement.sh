@@ -25,6 +25,7 @@ for words in "target add" "join $line --address $(address n1) --disk" "cluster i
     refuse "${words%% *}: nor one that its unit hides" 7 "ProtectHome" on n1 cairn $words /run/user/disk
     rmdir /run/systemd/system
 done
+refuse "a data directory is no mount point" 7 "is the data directory of a disk" on n1 cairn join "$line" --address "$(address n1)" --disk /mnt/n1/cairn
 refuse "join takes no disk twice" 7 "same file system as /mnt/n1" on n1 cairn join "$line" --address "$(address n1)" --disk /mnt/n1 --disk /mnt/n1/more
 new_disk /mnt/b
 mount -o remount,size=4k /mnt/b
