@@ -2,8 +2,9 @@
  *
  * The order matters. A change of owner clears the set-id bits and the capability, so the owner
  * comes first. The group's bits in the mode of a file with an ACL are only a mask, so they widen
- * after the ACL is set. Removing an ACL leaves its mask as the group's rights, so the mode is then
- * set again. And only a file that its owner may write can get attributes in "user.".
+ * only after the source's ACL is set, or an inherited one is removed. Removing an ACL leaves its
+ * mask as the group's rights, so the mode is then set again. And only a file that its owner may
+ * write can get attributes in "user.".
  *
  * A struct node is a name, an open file or a directory, with its attributes in `entry`. `want`
  * has the extended attributes of the source, and `have` those of the copy. What the destination
@@ -133,7 +134,7 @@ static int give(struct bulk_copy *c, struct entry like, const struct xattrs *wan
     struct xattrs have = {0};
     struct entry first = like;
     CHECK(copy_may_change(c));
-    if (xattrs_find(want, XATTR_ACL))
+    if (xattrs_find(want, XATTR_ACL) || to->entry.may_have_xattrs)
         first.mode &= to->entry.mode | ~(uint32_t)(S_IRWXG | S_IRWXO);
     unsigned what = entry_differences(&first, &to->entry, to->dir->side->who);
     int status = what ? to->dir->side->ops->set(to, &first, what) : 0;
@@ -148,7 +149,7 @@ static int give(struct bulk_copy *c, struct entry like, const struct xattrs *wan
         status = set_new(c, want, &have, to, false, &like.mode);
     if (status == 0)
         status = set_new(c, want, &have, to, true, &like.mode);
-    if (status == 0 && (want->count > 0 || have.count > 0))
+    if (status == 0 && (want->count > 0 || have.count > 0 || first.mode != like.mode))
         status = set_last_mode(to, &like, !xattrs_have_same_acl(want, &have));
     xattrs_release(&have);
     return status;

@@ -322,6 +322,38 @@ static void closed_directory_is_closed_first(void)
     bench_end();
 }
 
+static int set_xattr_if_closed(const struct node *n, const char *name, struct slice value)
+{
+    CU_ASSERT_EQUAL(n->entry.mode & S_IRWXG, 0);
+    return real->set_xattr(n, name, value);
+}
+
+static void watch_acls(struct side *side)
+{
+    copy_ops(side)->set_xattr = set_xattr_if_closed;
+}
+
+/* While the copy has the ACL of its directory, the group's bits would let in the user 1500. */
+static void inherited_acl_goes_first(void)
+{
+    static const char acl[] = "\2\0\0\0"
+                              "\1\0\7\0\0\0\0\0"    /* user::rwx */
+                              "\2\0\7\0\xdc\5\0\0"  /* user:1500:rwx */
+                              "\4\0\0\0\0\0\0\0"    /* group::--- */
+                              "\x10\0\7\0\0\0\0\0"  /* mask::rwx */
+                              "\x20\0\0\0\0\0\0\0"; /* other::--- */
+    int status;
+    struct stat st;
+    bench_begin();
+    write_old("from/f", 0640);
+    (void)setxattr(".", XATTR_DEFAULT_ACL, acl, sizeof acl - 1, 0); /* not every /tmp has them */
+    bench_prepare = watch_acls;
+    CU_ASSERT_EQUAL(copy_with(&plain, 0, &status).copied, 1);
+    CU_ASSERT(stat("to/f", &st) == 0 && st.st_mode == (S_IFREG | 0640));
+    CU_ASSERT(getxattr("to/f", XATTR_ACL, NULL, 0) < 0);
+    bench_end();
+}
+
 static int open_replaced(struct dir *d, const char *name, const struct entry *entry,
                          struct side_file **ret_file, struct entry *ret_now)
 {
@@ -387,6 +419,7 @@ static void repeated_name_stays(void)
     T(failed_removal_is_not_counted)     \
     T(reused_number_is_no_link)          \
     T(closed_directory_is_closed_first)  \
+    T(inherited_acl_goes_first)          \
     T(replaced_name_is_no_link)          \
     T(repeated_name_stays)               \
     T(tops_keep_their_kind)
