@@ -92,7 +92,10 @@ static struct request_row row_of(const struct meta_call *call)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         if (rows[i].code == call->code)
             return rows[i];
-    return (struct request_row){.code = call->code};
+    /* The leader refuses a forged file handle again and again (L61). */
+    bool may_be_forged = call->is_by_handle && call->op.pause_ms != 0;
+    return (struct request_row){.code = call->code,
+                                .leaves = may_be_forged ? CLIENT_READS_MAX / 4 : 0};
 }
 
 static bool has(const struct meta_call *call, enum trait trait)

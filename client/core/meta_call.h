@@ -30,6 +30,7 @@ struct meta_call {
     uint64_t rpc_id;            /* 0 = none under way */
     bool started;
     bool ends_with_session; /* the caller sets it; a commit or a batch always does */
+    bool is_by_handle;      /* the caller sets it: a user may have chosen the inode's number */
     uint64_t began_us;
     /* The call waits until this many queued changes have a reply. UINT64_MAX = some of them are
      * lost, and the call fails. */

@@ -123,6 +123,7 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     struct meta_op *op = meta_op_new_named(c, finish_lookup, arg, name, slice_of(NULL, 0));
     op->fn.attr = done;
     op->parent = is_uncached ? 0 : parent;
+    op->call.is_by_handle = is_uncached;
     encode_meta_lookup(
         &op->call.body,
         &(struct msg_meta_lookup){.caller = meta_caller(who), .parent = parent, .name = name});

@@ -116,6 +116,30 @@ static void a_call_without_a_place_times_out(void)
         fx_sleep_ms(100);
 }
 
+static void count_lookup(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)attr;
+    CU_ASSERT_EQUAL(status, 0);
+    --*(unsigned *)arg;
+}
+
+/* L61: any user can forge that many file handles, for numbers that another mount has reserved. */
+static void refused_handles_stop_no_other_call(void)
+{
+    unsigned asking = 2 * CLIENT_READS_MAX;
+    fx.meta->fail_code = MSG_meta_lookup;
+    fx.meta->fail_status = -ERR_BUSY;
+    fx.meta->fail_count = 1000000;
+    for (unsigned i = 0; i < 2 * CLIENT_READS_MAX; i++)
+        client_lookup(fx.client, &root, ROOT_INODE, slice_str("."), count_lookup, &asking);
+    fx_sleep_ms(500);
+    CU_ASSERT_EQUAL(fx_getattr(FAKE_INODES - 1), -ERR_STALE_HANDLE);
+    CU_ASSERT_EQUAL(asking, 2 * CLIENT_READS_MAX);
+    fx.meta->fail_count = fx.meta->fail_code = 0;
+    while (asking > 0)
+        fx_sleep_ms(100);
+}
+
 /* create is one rpc that opens; writes are seen at once; flush commits the size; release is told.
  */
 static void create_write_flush_release(void)
@@ -444,6 +468,7 @@ static void reads_are_noted(void)
     T(window_moves)                       \
     T(busy_and_mute)                      \
     T(a_call_without_a_place_times_out)   \
+    T(refused_handles_stop_no_other_call) \
     T(create_write_flush_release)         \
     T(long_chunk_maps)                    \
     T(unlinked_open_files)                \
