@@ -285,6 +285,9 @@ bool caller_has_mounts_in(pid_t pid, const uint32_t device[2])
     size_t capacity = 0;
     struct map own = {0}, parents = {0};
     bool has_one = false;
+    /* Any user can make gigabytes of that text in a user namespace, which then lacks our root. */
+    if (pid != 0 && caller_maps(pid, "uid_map", 0) != caller_maps(getpid(), "uid_map", 0))
+        return true;
     (void)snprintf(path, sizeof path, "/proc/%d/mountinfo", (int)pid);
     (void)snprintf(wanted, sizeof wanted, " %u:%u ", device[0], device[1]);
     FILE *mounts = fopen(path, "re");

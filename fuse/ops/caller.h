@@ -21,7 +21,7 @@ pid_t caller_process(pid_t pid);
 void caller_name(pid_t pid, char ret_name[CALLER_NAME_SIZE]);
 bool caller_is_named(pid_t pid, const char *name);
 /* True if, in its mount namespace, anything is mounted in the file system with this major and minor
- * number. */
+ * number. Always true in a user's own user namespace. */
 bool caller_has_mounts_in(pid_t pid, const uint32_t device[2]);
 /* These two start a helper thread for the read, and wait for at most a second. They also return 0
  * if the helper hangs, or cannot be started. */

@@ -1,8 +1,10 @@
 /* The parts of the mount that need no kernel. */
+#define _GNU_SOURCE /* unshare */
 #include <fcntl.h>
 #include <linux/falloc.h>
 #include <linux/fuse.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +13,7 @@
 #include <unistd.h>
 
 #include "client/api/client.h"
+#include "fuse/ops/caller.h"
 #include "fuse/ops/convert.h"
 #include "fuse/ops/directory.h"
 #include "fuse/process/options.h"
@@ -258,6 +261,23 @@ static void runner_may_be_renaming(void)
     CU_ASSERT(kill(runner, SIGKILL) == 0 && waitpid(runner, NULL, 0) == runner);
 }
 
+/* A user can make the table of mounts so long that a read stops the loop for minutes. */
+static void user_mounts_go_unread(void)
+{
+    const uint32_t unused[2] = {4095, 4095};
+    int status;
+    pid_t child = fork();
+    CU_ASSERT_FATAL(child >= 0);
+    if (child == 0)
+        _exit(unshare(CLONE_NEWUSER) == 0 ? raise(SIGSTOP) : 0); /* not every host allows it */
+    CU_ASSERT_FATAL(waitpid(child, &status, WUNTRACED) == child);
+    CU_ASSERT_FALSE(caller_has_mounts_in(getpid(), unused) || caller_has_mounts_in(0, unused));
+    if (!WIFSTOPPED(status))
+        return;
+    CU_ASSERT_EQUAL(caller_has_mounts_in(child, unused), caller_maps(getpid(), "uid_map", 0));
+    CU_ASSERT(kill(child, SIGKILL) == 0 && waitpid(child, NULL, 0) == child);
+}
+
 #define TESTS(T)              \
     T(options)                \
     T(mount_points)           \
@@ -268,6 +288,7 @@ static void runner_may_be_renaming(void)
     T(slow_replies)           \
     T(sleeper_has_not_taken)  \
     T(runner_may_be_renaming) \
+    T(user_mounts_go_unread)  \
     T(refused_threads)
 CU_TestInfo tests_pure[] = {
 #define T(name) {#name, name},
