@@ -57,7 +57,8 @@ struct lock_call {
     uint64_t began_ms;    /* by client_lease_ms */
     uint64_t lock_losses; /* the client's count of lost locks at that time */
     bool waits, is_interrupted;
-    bool is_behind; /* it waits for pending unlocks in this file */
+    bool is_behind;    /* it waits for pending unlocks in this file */
+    bool is_overtaken; /* an unlock of its owner has followed it to the judge (locks_release) */
     /* the request that the leader answers when the lock is free; or NULL */
     struct meta_op *question;
     uint64_t number; /* identifies that request at the leader */
@@ -345,15 +346,27 @@ void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
         done(arg, 0);
 }
 
+/* The kernel gives a closed file's owner id to a new one, whose lock may reach the judge before the
+ * release of the old handle. The unlock then takes that lock away, so the call must be repeated. */
+static void overtake_calls(const struct client_file *f, const struct locker *l)
+{
+    LIST_EACH_OF(struct lock_call, call, &f->c->lock_calls, node) {
+        if (call->h->file == f && call->lock.kind == l->kind && call->lock.owner == l->owner)
+            call->is_overtaken = true;
+    }
+}
+
 /* A handle is released: unlocks for each owner that has last locked through it. */
 void locks_release(const struct client_handle *h)
 {
     struct client_file *f = h->file;
     LIST_EACH_OF(struct locker, l, &f->lockers, node) {
-        if (f->c->closing)
+        if (f->c->closing) {
             drop_locker(l); /* the session has ended, or is about to */
-        else if (l->handle == h)
+        } else if (l->handle == h) {
+            overtake_calls(f, l);
             unlock_all(f, l, NULL, NULL, NULL);
+        }
     }
     if (list_empty(&f->handles))
         lock_deleg_return(f);
@@ -494,10 +507,11 @@ static void on_taken(void *arg, const struct lock_verdict *verdict)
      * error that is not final means that the judge may have the lock. */
     bool is_final = verdict->is_final;
     bool has_ended = verdict->session != c->session.id; /* the reply came late */
+    bool must_repeat = call->is_overtaken || has_met_loss(call);
     if (status == 0 && call->lock.type != LOCK_NONE && (has_ended || builds_on_lost(call))) {
         status = -ERR_IO;
         is_final = false;
-    } else if (status == 0 && call->lock.type != LOCK_NONE && has_met_loss(call)) {
+    } else if (status == 0 && call->lock.type != LOCK_NONE && must_repeat) {
         status = call->is_interrupted ? -ERR_INTERRUPTED : -ERR_ASK_AGAIN;
         is_final = false;
     }
@@ -539,6 +553,7 @@ static void start(struct lock_call *call)
         return;
     }
     loop_timer_stop(&call->pause);
+    call->is_overtaken = false;
     lock_judge(f, (struct lock_question){.lock = lock,
                                          .is_query = call->found != NULL,
                                          .deadline_ms = client_deadline(f->c),

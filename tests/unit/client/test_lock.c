@@ -244,7 +244,22 @@ static void under_way_at_a_loss(void)
     client_release(h);
 }
 
+/* A new description has the owner id of a closed one, whose release comes late. */
+static void overtaken_by_a_release(void)
+{
+    struct client_handle *old = open_file("f");
+    CU_ASSERT_EQUAL(take(old, LOCK_FLOCK, LOCK_EXCLUSIVE), 0);
+    CU_ASSERT_EQUAL(fx_open(client_handle_inode(old), OPEN_READ), 0);
+    struct client_handle *h = fx.opened.handle;
+    start(h, LOCK_FLOCK, LOCK_EXCLUSIVE, false);
+    client_release(old);
+    CU_ASSERT_EQUAL(fx_wait(), -ERR_ASK_AGAIN);
+    CU_ASSERT_EQUAL(take(h, LOCK_FLOCK, LOCK_EXCLUSIVE), 0);
+    client_release(h);
+}
+
 #define TESTS(T)                    \
+    T(overtaken_by_a_release)       \
     T(under_way_at_a_loss)          \
     T(waits_until_it_is_free)       \
     T(interrupted)                  \
