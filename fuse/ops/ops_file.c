@@ -434,7 +434,10 @@ static void on_closed(void *arg, int status)
 {
     struct request *r = arg;
     r->status = status;
-    client_unlock(r->flushed, LOCK_FCNTL, r->lock_owner, on_unlocked, r);
+    if (r->req)
+        client_unlock(r->flushed, LOCK_FCNTL, r->lock_owner, on_unlocked, r);
+    else /* the early reply has unlocked */
+        request_end_status(r, status);
 }
 
 void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)

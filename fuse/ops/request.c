@@ -28,6 +28,11 @@ static bool may_destroy(const struct request *r)
     return r->block || r->truncates || r->how != 0 || r->old_parent != 0;
 }
 
+static void on_unlocked_early(void *arg, int status)
+{
+    (void)arg, (void)status;
+}
+
 /* Replies early if the caller is being killed. The request itself runs on, with r->req NULL. But
  * the job may be done again elsewhere, so a change that is still waiting must not come after it
  * (L88). */
@@ -51,6 +56,9 @@ static void on_interrupt_timer(void *arg)
         fuse_reply_err(r->req, EINTR);
     }
     r->req = NULL;
+    /* A close unlocks now, because the next process may get the same owner id. */
+    if (r->flushed && !r->m->ended)
+        client_unlock(r->flushed, LOCK_FCNTL, r->lock_owner, on_unlocked_early, NULL);
     if (may_destroy(r) && !r->m->ended)
         client_caller_died(r->m->client, r->old_parent); /* may end the request */
 }

@@ -3,6 +3,7 @@
 usage: locks.py MOUNT OTHER excludes          each kind of lock, byte ranges, F_GETLK, what closing a descriptor frees
        locks.py MOUNT OTHER waits             who waits is woken at once, can be interrupted and killed; a circle is told
        locks.py MOUNT OTHER gone PID SIGNAL   the other mount, of this process, is killed (9) or stands still (19) with a lock
+       locks.py MOUNT OTHER heir PID          a writer is killed while this chunkserver stands still; the next holder keeps its lock
        locks.py MOUNT OTHER counts CYCLES FILE   six programs count under a lock, until so many cycles are done and FILE is there
        locks.py MOUNT OTHER sqlite JOURNAL TIMES     four programs change one database, so often each
        locks.py MOUNT OTHER delegated         what a mount has locked without the leader holds against the other
@@ -304,6 +305,35 @@ def ping_pong(mounts, rounds):
         expect("the counters", os.pread(file.fileno(), 99, 0), b"%7d\n" % sum(shares) * places)
 
 
+def heir(mounts, server):
+    """On one CPU, the kernel gives the second process the owner id of the first."""
+    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+    mine, theirs = open_both(mounts, "heir")
+    os.write(mine, b"x")
+    os.fsync(mine)
+    os.read(theirs, 1)
+    try:
+        first = os.fork()
+        if first == 0:
+            lock("fcntl", mine, fcntl.F_WRLCK)
+            os.kill(int(server), signal.SIGSTOP)
+            os.write(mine, b"y")
+            os.kill(os.getpid(), signal.SIGKILL)
+        os.waitpid(first, 0)
+        second = os.fork()
+        if second == 0:
+            lock("fcntl", mine, fcntl.F_WRLCK, waits=True)
+            time.sleep(1000)
+        time.sleep(0.3)
+    finally:
+        os.kill(int(server), signal.SIGCONT)
+    os.fsync(mine)
+    time.sleep(SOON)
+    seen = lock("fcntl", theirs, fcntl.F_WRLCK)
+    kill(second)
+    expect("the other mount's lock", seen, "EAGAIN")
+
+
 def transact(path, number, times):
     base = sqlite3.connect(path, timeout=60, isolation_level=None)
     for turn in range(times):
@@ -338,5 +368,5 @@ def sqlite(mounts, journal, times):
 
 
 if __name__ == "__main__":
-    {"excludes": excludes, "waits": waits, "gone": gone, "counts": counts, "sqlite": sqlite,
+    {"excludes": excludes, "waits": waits, "gone": gone, "heir": heir, "counts": counts, "sqlite": sqlite,
      "delegated": delegated, "ping_pong": ping_pong}[sys.argv[3]](sys.argv[1:3], *sys.argv[4:])

@@ -12,6 +12,7 @@ mount_pid() { pgrep -f "^cairn-mount .*$second\$"; }
 check "each kind excludes the other mount" locks excludes
 check "who waits is woken, interrupted or killed" locks waits
 check "so do locks under a lock delegation" locks delegated
+check "the late close of a killed writer unlocks nobody else" locks heir "$(pgrep -f "^[^ ]*cairn-chunkserver .*$D/")"
 check "ping_pong counts right" locks ping_pong 20
 kill_leaders() {
     for _ in $(seq "$LEADERS"); do
