@@ -20,6 +20,7 @@
 #include "common/base/check.h"
 #include "admin/text/text.h"
 #include "transfer/report.h"
+#include "transfer/transfer.h"
 
 #include "common/base/banned.h"
 
@@ -195,6 +196,11 @@ int stream_in(struct bulk_copy *c, int fd, struct dir *to, const char *name)
                     : take_over(c, (struct node){.dir = to, .name = name, .entry = old}, &node);
     if (status == 0)
         status = receive(c, fd, n.file);
+    /* A signal for the whole pipeline also ends the stream, before the timer has noticed it. */
+    if (status == 0 && run_is_interrupted()) {
+        status = -ERR_INTERRUPTED;
+        copy_stop(c, status);
+    }
     status = new_file_end(&n, name, status);
     if (status == 0)
         copy_tell_class(c, &n, name, &old);

@@ -64,4 +64,14 @@ refuse "a file with the size 0 and contents" 6 'changed while' "$cairn" cp /proc
 chown 4294967294:4000000000 "$M/kept"
 check "large ids in JSON" eval '"$cairn" stat -o json cairn:/kept | grep "\"uid\":4294967294,\"gid\":4000000000"'
 
+# ---- a signal for a whole pipeline ----
+echo precious > "$M/dump"
+mkfifo "$L/pipe"
+for run in 1 2 3; do
+    "$cairn" cp -q - cairn:/dump < "$L/pipe" 2> /dev/null & copier=$!
+    { seq 100000; kill -TERM $copier; } > "$L/pipe" # more than a pipe holds, so the copy has begun
+    wait $copier
+    check "interrupted stream $run replaces nothing" grep -q precious "$M/dump"
+done
+
 check "cluster stops" cluster_down
