@@ -171,14 +171,26 @@ int follow_open(const char *path, int flags)
 int follow_real(const char *path, char ret_real[PATH_MAX])
 {
     char same[FD_PATH_SIZE];
-    struct stat st;
+    struct stat st, found;
     int fd = follow_open(path, O_PATH);
     if (fd < 0)
         return fd;
     ssize_t size = readlink(fd_path(fd, same), ret_real, PATH_MAX);
+    bool is_there = fstat(fd, &st) == 0;
     (void)close(fd);
     if (size <= 0 || size == PATH_MAX)
         return -ERR_NAME_TOO_LONG;
     ret_real[size] = '\0'; /* or "pipe:[7]", or "/a (deleted)" */
-    return *ret_real == '/' && lstat(ret_real, &st) == 0 ? 0 : -ERR_NO_ENTRY;
+    if (!is_there || *ret_real != '/')
+        return -ERR_NO_ENTRY;
+    if (lstat(ret_real, &found) != 0)
+        return errno == ENOENT || errno == ENOTDIR ? -ERR_STALE_HANDLE : -ERR_NO_ENTRY;
+    return found.st_dev == st.st_dev && found.st_ino == st.st_ino ? 0 : -ERR_STALE_HANDLE;
+}
+
+bool follow_is_displaced(const char *here)
+{
+    struct stat st, found;
+    return stat(".", &st) == 0 && st.st_nlink > 0 && stat(here, &found) == 0 &&
+           (found.st_dev != st.st_dev || found.st_ino != st.st_ino);
 }

@@ -9,6 +9,7 @@
 #define CAIRN_ADMIN_REQUESTS_FOLLOW_H
 
 #include <limits.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 enum { FD_PATH_SIZE = 32, LINKS_MAX = 40 /* in one path, as in the kernel */ };
@@ -20,8 +21,12 @@ int follow_check_export(const char *path, uint64_t link, uint64_t target);
 
 /* open(2) by that rule, without O_CREAT. Returns a descriptor for the caller, or a negated err. */
 int follow_open(const char *path, int flags);
-/* realpath(3) by that rule. -ERR_NO_ENTRY also for what has no path, such as a pipe. */
+/* realpath(3) by that rule. -ERR_NO_ENTRY also for what has no path, such as a pipe.
+ * -ERR_STALE_HANDLE: the path that the kernel knows no longer leads to the file. */
 int follow_real(const char *path, char ret_real[PATH_MAX]);
+
+/* True if the working directory still exists, but another one has its path `here`. */
+bool follow_is_displaced(const char *here);
 
 /* "/proc/self/fd/N", for calls that take no O_PATH descriptor. A call that follows this path
  * reaches the open file, and goes no further if that is a symbolic link. Any thread. */

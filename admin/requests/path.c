@@ -215,6 +215,14 @@ static bool is_read_only(const char *path)
     return access(path, W_OK) != 0 && errno == EROFS;
 }
 
+/* True for a directory in a mount whose path, as the kernel knows it, leads elsewhere. Another
+ * client may have moved the working directory, and put a new one in its place. */
+static bool has_moved(const char *dir)
+{
+    char real[PATH_MAX], cluster[CLUSTER_TEXT_MAX];
+    return follow_real(dir, real) == -ERR_STALE_HANDLE && cluster_of_path(dir, cluster) == 0;
+}
+
 int place_parse(const char *text, struct place *ret_place)
 {
     char real[PATH_MAX], dir[PATH_MAX], inside[PATH_MAX];
@@ -239,6 +247,9 @@ int place_parse(const char *text, struct place *ret_place)
     int status = dir_of(text, &name, dir, real);
     if (status == -ERR_ACCESS && geteuid() == 0) /* a link that root does not follow */
         return status;
+    if ((is_there && S_ISDIR(st.st_mode) && has_moved(text)) ||
+        (status == -ERR_STALE_HANDLE && has_moved(name == dir ? "." : dir)))
+        return -ERR_STALE_HANDLE;
     if (status != 0 || cluster_of_path(real, ret_place->cluster) != 0 ||
         (is_there && (stat(real, &above) != 0 || above.st_dev != st.st_dev))) {
         *ret_place->cluster = '\0';

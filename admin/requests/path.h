@@ -23,7 +23,7 @@ const char *place_without_prefix(const char *word);
 /* "cairn:/a/b" is remote; so is a path inside a mount of Cairn; everything else is local. Symbolic
  * links in the directories of a path are followed as follow.h says. -ERR_CROSS_DEVICE: a
  * subdirectory of the cluster is mounted there, and it has been moved, or the caller has no key to
- * check that. One thread. */
+ * check that. -ERR_STALE_HANDLE: its directory in a mount has no known path. One thread. */
 int place_parse(const char *text, struct place *ret_place);
 /* Whether the last name of a word is "." or "..": no entry that could be made, moved or removed. */
 bool place_is_dots(const char *word);

@@ -62,6 +62,10 @@ static int parse_words(const struct arguments *a, unsigned first, struct place *
                 "  if that directory has been moved, mount it again, or write cairn:/PATH\n"
                 "  if you cannot read the cluster's key, use sudo",
                 a->words[i]);
+        else if (status == -ERR_STALE_HANDLE)
+            code = complain_text(
+                EXIT_ERROR, "%s: its directory has moved\n  enter it again, or write cairn:/PATH",
+                a->words[i]);
         else if (status != 0)
             code = complain(status, "%s", a->words[i]);
     }

@@ -92,6 +92,8 @@ static int whole_path(bool is_remote, const char *word, char ret[PATH_MAX])
             return -ERR_NO_ENTRY;
         (void)snprintf(here, sizeof here, "%s", getenv("PWD"));
     }
+    if (*here && follow_is_displaced(here))
+        return -ERR_STALE_HANDLE;
     if (place_join(here, is_remote ? word + strlen("cairn:") : word, all) != 0)
         return -ERR_NAME_TOO_LONG;
     *ret = '\0';

@@ -74,4 +74,18 @@ for run in 1 2 3; do
     check "interrupted stream $run replaces nothing" grep -q precious "$M/dump"
 done
 
+# ---- another host moves the working directory, and makes a new one ----
+second=$work/second
+mkdir "$second" && "$cairn" mount "$D" "$second" &> /dev/null
+in_displaced() { # NAME COMMAND...
+    mkdir -p "$M/$1/out" && cd "$M/$1" && mv "$second/$1" "$second/$1.old" && mkdir -p "$second/$1/out" || return
+    touch "$second/$1/gone" && rm "$second/$1/gone"
+    refuse "$1 in a displaced directory" "$2" 'moved|no longer' "$cairn" "${@:3}"
+    cd "$work" && check "the new one is whole" test -d "$second/$1/out"
+}
+in_displaced rm 1 rm -r out
+in_displaced sync 1 sync . cairn:/displaced
+in_displaced purge 1 trash purge gone --yes
+umount "$second"
+
 check "cluster stops" cluster_down
