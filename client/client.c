@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/api/succession.h"
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
 #include "client/core/table.h"
@@ -561,4 +562,20 @@ bool client_attr_is_current(struct client *c, uint64_t inode)
 uint64_t client_name_changes(const struct client *c, uint64_t parent)
 {
     return attr_cache_name_changes(&c->cache, parent);
+}
+
+uint64_t client_origin(const struct client *c)
+{
+    return client_key_origin(&c->cluster.key);
+}
+
+uint64_t client_key_origin(const struct key *key)
+{
+    return load_u64(key->cluster.bytes) ^ load_u64(key->client.bytes) ^
+           load_u64(key->client.bytes + 8);
+}
+
+uint64_t client_view(const struct client *c)
+{
+    return load_u64(c->cluster.key.cluster.bytes) ^ c->session.root;
 }

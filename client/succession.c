@@ -21,14 +21,6 @@
 
 #include "common/base/banned.h"
 
-/* A hash of the cluster and the client of the key. A successor must have the same origin. */
-uint64_t client_origin(const struct client *c)
-{
-    const struct key *key = &c->cluster.key;
-    return load_u64(key->cluster.bytes) ^ load_u64(key->client.bytes) ^
-           load_u64(key->client.bytes + 8);
-}
-
 /* ---- the predecessor ---- */
 
 /* Starts what brings this file to rest, and clears the flag in `arg` if it is not at rest yet. */

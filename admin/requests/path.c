@@ -17,8 +17,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include "client/api/succession.h"
 #include "common/base/xalloc.h"
 #include "admin/requests/follow.h"
 
@@ -137,6 +139,31 @@ static bool leads_to(const char *cluster, const char *path, uint64_t inode)
     return is_same;
 }
 
+static void compare_view(struct blocking_call *call, struct client *c, void *arg)
+{
+    blocking_done(call, client_view(c) == *(const uint64_t *)arg ? 0 : -ERR_CROSS_DEVICE);
+}
+
+/* False if the mount was made with a key for another export than the key of this process. An older
+ * mount does not tell. Without a key, the command fails later with a better message. */
+static bool shows_same_tree(const char *cluster, const char *point)
+{
+    char why[BLOCKING_WHY_SIZE];
+    uint64_t both[2];
+    struct client_cluster mine;
+    struct blocking_client *b;
+    if (getxattr(point, ORIGIN_XATTR, both, sizeof both) != sizeof both ||
+        client_cluster_parse(cluster, &mine, &(struct err_text){0}) != 0 ||
+        client_key_origin(&mine.key) == both[0])
+        return true;
+    if (blocking_start(&(struct client_options){.cluster = cluster, .no_cache = true}, &b, why) !=
+        0)
+        return false;
+    bool is_same = blocking_run(b, compare_view, &both[1]) == 0;
+    (void)blocking_stop(b);
+    return is_same;
+}
+
 /* Returns the confirmed path of the top, or NULL. The last one is remembered, because a command may
  * name thousands of files in one mount. */
 static const char *find_top(const char *cluster, const char *point, const struct mount_id *top)
@@ -151,6 +178,7 @@ static const char *find_top(const char *cluster, const char *point, const struct
         (void)snprintf(path, sizeof path, "/");
     bool is_confirmed = (top->inode == ROOT_INODE && strcmp(path, "/") == 0) ||
                         (is_listed && leads_to(cluster, path, top->inode));
+    is_confirmed = is_confirmed && shows_same_tree(cluster, point);
     known = is_confirmed ? *top : (struct mount_id){0};
     return is_confirmed ? path : NULL;
 }

@@ -36,6 +36,11 @@ enum kept_kind {
 /* A hash of the cluster and of the client that the key belongs to. With another one, the kernel's
  * inode numbers would mean other files. */
 uint64_t client_origin(const struct client *c);
+uint64_t client_key_origin(const struct key *key);
+/* A hash of the cluster and of the export. With another one, paths would mean other files. */
+uint64_t client_view(const struct client *c);
+/* A mount tells both numbers in this attribute, as two u64 in the host's order. */
+#define ORIGIN_XATTR "system.cairn.origin"
 
 /* The handle and its locks outlive the process, under this number from ledger_new_key. */
 void client_handle_keep(struct client_handle *h, uint64_t number);

@@ -1,8 +1,9 @@
-/* Extended attributes: those of the files, and four virtual ones.
+/* Extended attributes: those of the files, and five virtual ones.
  *   user.cairn.cluster   by which `cairn` finds the cluster of a path; read only
  *   user.cairn.disks     the class of disks; read only
  *   user.cairn.replicas  the number of copies; to set it on a file with data copies the data
  *   system.cairn.options of the mount; read only
+ *   system.cairn.origin  by which `cairn` sees that its key shows the same tree; read only
  * None is listed: `cp -a` would try to copy them. */
 #include "fuse/ops/ops.h"
 
@@ -11,6 +12,7 @@
 
 #include "client/api/trash_ioctl.h"
 #include "client/api/page_cache.h"
+#include "client/api/succession.h"
 #include "common/base/bytes.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/process/remount.h"
@@ -167,6 +169,9 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t inode, const char *name, size_t siz
         reply_value(req, cluster, strlen(cluster), size);
     } else if (strcmp(name, OPTIONS_XATTR) == 0) {
         reply_value(req, m->options_text, strlen(m->options_text), size);
+    } else if (strcmp(name, ORIGIN_XATTR) == 0) {
+        const uint64_t both[2] = {client_origin(m->client), client_view(m->client)};
+        reply_value(req, (const char *)both, sizeof both, size);
     } else if (strcmp(name, replicas_name) == 0 || strcmp(name, disks_name) == 0) {
         struct client_caller who = request_caller(req);
         struct request *r = request_new(req);

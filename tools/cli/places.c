@@ -60,6 +60,7 @@ static int parse_words(const struct arguments *a, unsigned first, struct place *
                 EXIT_USAGE,
                 "%s: cannot confirm which directory of the cluster is mounted there\n"
                 "  if that directory has been moved, mount it again, or write cairn:/PATH\n"
+                "  if it was mounted with the key of another export, use that key\n"
                 "  if you cannot read the cluster's key, use sudo",
                 a->words[i]);
         else if (status == -ERR_STALE_HANDLE)

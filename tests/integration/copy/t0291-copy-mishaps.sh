@@ -88,4 +88,15 @@ in_displaced sync 1 sync . cairn:/displaced
 in_displaced purge 1 trash purge gone --yes
 umount "$second"
 
+# ---- a mount with another key ----
+with_key() { local line=$1; shift; CAIRN_KEY=$line "$cairn" mount "${line%/*}" "$second" &> /dev/null; }
+as_admin=(env -u CAIRN_CLUSTER CAIRN_KEY_FILE="$D/key" "$cairn")
+with_key "$("$cairn" client add tenant --only cairn:/export --print-key)" && mkdir "$second/data"
+refuse "a path in another export's mount" 2 'another export' "${as_admin[@]}" rm -r "$second/data"
+check "is not taken for the cluster's" grep -q precious "$M/data/f"
+umount "$second"
+with_key "$("$cairn" client add whole --print-key)"
+check "another key for the same tree will do" "${as_admin[@]}" stat "$second/dump"
+umount "$second"
+
 check "cluster stops" cluster_down
