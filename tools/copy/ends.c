@@ -34,7 +34,7 @@ static int find_remote(const struct ends *e, const char *path, bool follows, str
     const char *name = "";
     struct wire_attr attr = {0}, dir = {0};
     int status = follows ? place_follow(e->client, e->cluster, path, real, &attr) : -ERR_NO_ENTRY;
-    if (status == -ERR_ACCESS)
+    if (status == -ERR_ACCESS || status == -ERR_CROSS_DEVICE)
         return status;
     if (!follows || status != 0) {
         (void)snprintf(real, sizeof real, "%s", path);
@@ -75,6 +75,8 @@ static int find_local(const char *path, bool follows, struct end *end)
     int status = result == 0 && follows ? follow_real(path, real) : -ERR_NO_ENTRY;
     if (status == -ERR_ACCESS)
         return status;
+    if (status && follows && S_ISREG(end->mode) && lstat(path, &st) == 0 && S_ISLNK(st.st_mode))
+        return status; /* such as /dev/fd/3 for a removed file: the link must not stand for it */
     /* Use the real path if there is one. A link to a pipe, such as /dev/stdin, has none. */
     if (status == 0)
         path = real;

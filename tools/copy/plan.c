@@ -31,10 +31,16 @@ static int find_overlap(const struct copy_plan *p, const struct run_top *top, bo
 
 /* ---- pipes and devices ---- */
 
-static bool is_stream(const char *word, const struct end *end)
+/* These are streams even if they lead to a regular file, which must not be replaced. */
+static bool is_standard(const char *word, bool in)
 {
-    return strcmp(word, "-") == 0 || (!end->is_remote && end->mode != 0 && !S_ISREG(end->mode) &&
-                                      !S_ISDIR(end->mode) && !S_ISLNK(end->mode));
+    return strcmp(word, "-") == 0 || strcmp(word, in ? "/dev/stdin" : "/dev/stdout") == 0;
+}
+
+static bool is_stream(const char *word, bool in, const struct end *end)
+{
+    return is_standard(word, in) || (!end->is_remote && end->mode != 0 && !S_ISREG(end->mode) &&
+                                     !S_ISDIR(end->mode) && !S_ISLNK(end->mode));
 }
 
 /* Opens a pipe or device. Refuses a regular file, which a user may have put under the name since
@@ -61,7 +67,7 @@ static int plan_stream(struct copy_plan *p, bool in, const struct end *from, con
             EXIT_USAGE,
             "%s is a stream, so --verify, --dry-run, --ignore-existing and --update cannot be used",
             word);
-    if (o->is_json && !in && (strcmp(word, "-") == 0 || strcmp(word, "/dev/stdout") == 0))
+    if (o->is_json && !in && is_standard(word, in))
         return complain_text(
             EXIT_USAGE, "%s would receive both the file and the JSON output; omit -o json", word);
     if (in ? !to->is_remote : !from->is_remote)
@@ -71,7 +77,7 @@ static int plan_stream(struct copy_plan *p, bool in, const struct end *from, con
                              p->a->words[in]);
     if (!in && from->mode == 0)
         return complain(-ERR_NO_ENTRY, "%s", p->a->words[0]);
-    int fd = strcmp(word, "-") != 0 ? open_stream(word, in) : in ? STDIN_FILENO : STDOUT_FILENO;
+    int fd = !is_standard(word, in) ? open_stream(word, in) : in ? STDIN_FILENO : STDOUT_FILENO;
     if (fd < 0)
         return complain(fd, "%s", word);
     *(in ? &p->run.stream_from : &p->run.stream_to) = fd;
@@ -143,8 +149,8 @@ static int find_source(struct copy_plan *p, unsigned i, const struct end *to, st
 {
     bool is_inside = S_ISDIR(to->mode), is_unfinished = false;
     int status = ends_find(&p->from, p->a->words[i], &p->places[i], !p->recursive, &top->from);
-    if (status == 0 && top->from.mode == 0)
-        status = -ERR_NO_ENTRY;
+    if (status == 0 && (top->from.mode == 0 || (!p->recursive && S_ISLNK(top->from.mode))))
+        status = -ERR_NO_ENTRY; /* or a link that leads nowhere */
     top->to = *to;
     if (status == 0 && S_ISDIR(top->from.mode) && p->a->word_count == 2) {
         status = find_mark(p, top, to, top->mark, &is_unfinished);
@@ -198,15 +204,15 @@ int plan_cp(struct copy_plan *p)
     unsigned last = p->a->word_count - 1;
     const char *target = p->a->words[last];
     struct end first = {0}, to = {0};
-    if (strcmp(p->a->words[0], "-") != 0) /* what is wrong with it is said below */
+    if (!is_standard(p->a->words[0], true)) /* what is wrong with it is said below */
         (void)ends_find(&p->from, p->a->words[0], p->places, !p->recursive, &first);
     int status =
-        strcmp(target, "-") == 0 ? 0 : ends_find(&p->to, target, &p->places[last], true, &to);
+        is_standard(target, false) ? 0 : ends_find(&p->to, target, &p->places[last], true, &to);
     if (status != 0 && status != -ERR_NO_ENTRY)
         return complain(status, "%s", target);
-    if (is_stream(target, &to))
+    if (is_stream(target, false, &to))
         return plan_stream(p, false, &first, &to);
-    if (!p->recursive && is_stream(p->a->words[0], &first))
+    if (!p->recursive && is_stream(p->a->words[0], true, &first))
         return status == 0 ? plan_stream(p, true, &first, &to) : complain(status, "%s", target);
     int code = check_target(p, &first, &to);
     if (code != EXIT_GOOD)
@@ -228,7 +234,7 @@ int plan_sync(struct copy_plan *p)
     const char *from = p->a->words[0], *to = p->a->words[1];
     bool overlaps = false, is_empty = false;
     int status = ends_find(&p->from, from, &p->places[0], true, &top->from);
-    if (status == 0 && top->from.mode == 0)
+    if (status == 0 && (top->from.mode == 0 || S_ISLNK(top->from.mode)))
         status = -ERR_NO_ENTRY;
     if (status != 0)
         return complain(status, "%s", from);

@@ -99,4 +99,15 @@ with_key "$("$cairn" client add whole --print-key)"
 check "another key for the same tree will do" "${as_admin[@]}" stat "$second/dump"
 umount "$second"
 
+# ---- links that cannot be followed ----
+echo precious | tee "$L/db" > "$L/outside" && ln -s nowhere "$M/dangling" && ln -s "$L/outside" "$M/outside"
+refuse "cp of a dangling link" 3 'no such' "$cairn" cp cairn:/dangling "$L/db"
+refuse "sync of it" 3 'no such' "$cairn" sync cairn:/dangling "$L/db"
+check "the target stays" grep -q precious "$L/db"
+refuse "cp onto a link out of the cluster" 1 'cannot cross' "$cairn" cp cairn:/dump "$M/outside"
+echo first > "$L/log" && echo second > "$M/line" && "$cairn" cp -q cairn:/line /dev/stdout >> "$L/log"
+check "/dev/stdout appends" test "$(xargs < "$L/log")" = "first second"
+{ rm "$L/log" && "$cairn" cp -q /dev/stdin cairn:/log; } < "$L/log"
+check "/dev/stdin may be a removed file" grep -q first "$M/log"
+
 check "cluster stops" cluster_down
