@@ -175,7 +175,7 @@ static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
         p->from = dir_hold(from);
     if (status == 0 && p->from && side_is_in_mount(p->from)) {
         copy_note(c, p->from, NULL, "is inside a Cairn mount; skipped");
-        return -ERR_CANCELLED;
+        return j->in->is_top ? -ERR_CROSS_DEVICE : -ERR_CANCELLED; /* the command has named it */
     }
     if (status == 0)
         status = open_target(c, j, p);

@@ -45,12 +45,12 @@ void copy_name_made(struct bulk_copy *c, struct copy_job *j)
     c->counts.copied_bytes += S_ISREG(j->from.mode) ? j->from.size : 0;
 }
 
-/* A file that was removed before its turn is no fault of the copy. */
+/* A file that was removed before its turn is no fault of the copy, unless the command names it. */
 static bool has_vanished(struct bulk_copy *c, const struct copy_job *j, int status)
 {
     struct entry now;
     struct dir *from = j->in->from;
-    if (status != -ERR_NO_ENTRY && status != -ERR_STALE_HANDLE)
+    if (j->in->is_top || (status != -ERR_NO_ENTRY && status != -ERR_STALE_HANDLE))
         return false;
     if (from->side->ops->look(from, j->name, &now) != -ERR_NO_ENTRY)
         return false;

@@ -110,4 +110,13 @@ check "/dev/stdout appends" test "$(xargs < "$L/log")" = "first second"
 { rm "$L/log" && "$cairn" cp -q /dev/stdin cairn:/log; } < "$L/log"
 check "/dev/stdin may be a removed file" grep -q first "$M/log"
 
+# ---- a named source that is not copied ----
+head -c 12M /dev/urandom > "$L/large" && mkdir "$M/to"
+(for _ in $(seq 500); do ls -l /proc/[0-9]*/fd 2> /dev/null | grep -q "$L/large" && break; done; rm "$L/large") &
+refuse "it vanishes" 6 'failed' "$cairn" cp --bwlimit 4M "$L/large" cairn:/to
+wait $!
+mkdir -p "$M/barred/open" && chmod 700 "$M/barred" && cd "$M/barred/open" || exit
+refuse "its path in the mount is unknown" 6 'inside a Cairn mount' "${as_user[@]}" "$cairn" sync . cairn:/user/new
+cd "$work" || exit
+
 check "cluster stops" cluster_down
