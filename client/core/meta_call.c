@@ -74,6 +74,7 @@ static const struct request_row {
     {MSG_meta_many, OF_SESSION | NEEDS_NO_LOCK | PASSES_QUEUE, INT_MAX, 0},
     {MSG_meta_commit, OF_SESSION | NEEDS_NO_LOCK | STANDS_ALONE, 0, 0},
     {MSG_meta_unmark, OF_SESSION | NEEDS_NO_LOCK | STANDS_ALONE, 0, 0},
+    {MSG_meta_synced, NEEDS_NO_LOCK, 0, 0},
     {MSG_meta_lock, NEEDS_NO_LOCK | STANDS_ALONE, 0, 0},
     {MSG_meta_lock_take, NEEDS_NO_LOCK | STANDS_ALONE, 0, 0},
     {MSG_meta_lock_return, NEEDS_NO_LOCK | STANDS_ALONE | PASSES_QUEUE, CLIENT_RETURNS_MAX, 0},

@@ -87,13 +87,19 @@ static bool is_put_off(int leader_status)
 }
 
 static void finish(struct flush *flush);
+static void renew(struct flush *flush);
 
+/* No program repeats this request after -ERR_ASK_AGAIN, so the flush does (L88). */
 static void on_renewed(void *arg, int status, const struct wire_attr *attr)
 {
     struct flush *flush = arg;
     (void)attr;
     if (flush->abandoned) {
         flush_free(flush);
+        return;
+    }
+    if (status == -ERR_ASK_AGAIN) {
+        renew(flush);
         return;
     }
     if (status == 0)

@@ -305,6 +305,8 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
         on_commit(k, req);
     } else if (req->code == MSG_meta_unmark) {
         on_unmark(k, req);
+    } else if (req->code == MSG_meta_synced) {
+        rpc_answer(req, MESSAGE(done_r, .index = k->index));
     } else if (req->code == MSG_meta_claim) {
         on_claim(k, req);
     } else if (req->code == MSG_meta_lock || req->code == MSG_meta_lock_take ||

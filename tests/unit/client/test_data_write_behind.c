@@ -2,6 +2,8 @@
  * write-behind"), and chunkservers that do not take it. */
 #include <unistd.h>
 
+#include "client/api/page_cache.h"
+#include "client/core/queue.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "common/net/bulk.h"
@@ -110,6 +112,40 @@ static void a_renewal_waits_for_no_place(void)
     CU_ASSERT(df.handle->file->is_promised);
     data_sleep_ms(500);
     CU_ASSERT_EQUAL(df.cluster->setattrs, 1);
+    client_release(df.handle);
+}
+
+/* Another process is killed while the fsync's request waits behind the queue. */
+static int sync_beside_a_kill(void)
+{
+    struct queued *place = NULL;
+    queue_place(df.client, &place);
+    data_begin();
+    client_fsync(df.handle, data_on_done, NULL);
+    for (unsigned i = 0; i < WAITS_MAX && list_empty(&df.client->calls.queued[META_CHANGE]); i++)
+        data_sleep_ms(WAIT_MS);
+    client_caller_died(df.client, 0);
+    queue_leave(df.client, place);
+    return data_wait();
+}
+
+/* L88: a kill ends only the waiting changes of programs, and not those that a flush needs. */
+static void a_kill_fails_no_flush(void)
+{
+    create_one(20000);
+    client_release(df.handle);
+    data_be_mount();
+    data_create("b");
+    CU_ASSERT_EQUAL(data_write(0, LAST, 1), 0);
+    delegs_set_unclean(df.client, client_handle_inode(df.handle), true);
+    df.cluster->setattr_fails = -ERR_NO_SPACE;
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    df.cluster->setattr_fails = 0;
+    CU_ASSERT_EQUAL(sync_beside_a_kill(), 0);
+    CU_ASSERT_EQUAL(df.cluster->setattrs, 1);
+    unflushed_note(file_map(df.handle->file));
+    CU_ASSERT_EQUAL(sync_beside_a_kill(), 0);
+    CU_ASSERT_EQUAL(file_map(df.handle->file)->unflushed_news, 0);
     client_release(df.handle);
 }
 
@@ -290,6 +326,7 @@ static void a_short_write_stays_behind_crcs(void)
     T(nobody_waits_for_the_dead)            \
     T(nothing_follows_lost_contents)        \
     T(a_renewal_waits_for_no_place)         \
+    T(a_kill_fails_no_flush)                \
     T(who_syncs_hears_of_lost_contents)     \
     T(a_refusal_ends_no_session)            \
     T(an_export_refuses_huge_files_at_once) \
