@@ -132,7 +132,8 @@ bool meta_is_changing(struct client *c, uint64_t dir)
            changes_entries(&c->calls.queued[META_CHANGE], dir);
 }
 
-/* The kernel locks the directory during a removal or rename, so there is only one such request. */
+/* The kernel locks the directory during a removal or rename, so there is only one such request. A
+ * try without a reply may wait in the socket, or at the leader. A reset ends it in both places. */
 void client_caller_died(struct client *c, uint64_t parent)
 {
     c->lock_losses++;
@@ -140,7 +141,10 @@ void client_caller_died(struct client *c, uint64_t parent)
         bool takes_name = call->code == MSG_meta_unlink || call->code == MSG_meta_rmdir ||
                           call->code == MSG_meta_rename;
         if (takes_name && CONTAINER_OF(call, struct meta_op, call)->parent == parent) {
+            bool is_sent = call->op.state == OP_SENT;
             meta_call_cancel(call);
+            if (is_sent)
+                rpc_leader_reset(c->leader, "had a change of a process that was killed");
             return;
         }
     }

@@ -369,6 +369,16 @@ const char *rpc_leader_listed(const struct rpc_leader *leader, unsigned index)
     return index < leader->server_count ? leader->servers[index]->address : NULL;
 }
 
+void rpc_leader_reset(struct rpc_leader *leader, const char *why)
+{
+    CHECK_OBJ(leader, LEADER_MAGIC);
+    leader_enter(leader);
+    for (unsigned i = 0; i < leader->server_count && !leader->is_doomed; i++)
+        if (rpc_peer_is_up(leader->servers[i]->peer))
+            rpc_peer_reset(leader->servers[i]->peer, why);
+    (void)leader_leave(leader);
+}
+
 void leader_find_init(struct rpc_leader *leader)
 {
     loop_timer_init(&leader->pause_timer, leader->loop, on_pause_over, leader);

@@ -62,6 +62,9 @@ uint64_t rpc_leader_call(struct rpc_leader *leader, const struct rpc_call_option
                          rpc_reply_fn *fn, void *arg);
 /* As rpc_cancel. */
 bool rpc_leader_cancel(struct rpc_leader *leader, uint64_t call_id);
+/* Resets the connections to all metaservers, which discards what their sockets have not delivered.
+ * Calls on their way are sent again as after a close. */
+void rpc_leader_reset(struct rpc_leader *leader, const char *why);
 /* From now on only calls with this code are sent, and the others wait for their deadlines. The code
  * 0 ends that. It may be called from `changed`. */
 void rpc_leader_send_only(struct rpc_leader *leader, uint16_t code);

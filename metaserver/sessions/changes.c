@@ -42,11 +42,23 @@ struct pending {
     struct leasing_change change;
     const struct change_steps *steps;
     void (*ended)(struct metaserver *m, int status); /* from changes_continue; or NULL */
-    bool is_proposed; /* false: it waits for recalls, or for its `prepare` step */
-    uint64_t term;    /* in which it came */
-    uint64_t removes; /* inode that may lose its last name */
-    uint64_t pinned;  /* inode that its check has pinned; 0 = none */
+    bool is_proposed;  /* false: it waits for recalls, or for its `prepare` step */
+    bool is_withdrawn; /* see changes_disconnected */
+    uint64_t term;     /* in which it came */
+    uint64_t removes;  /* inode that may lose its last name */
+    uint64_t pinned;   /* inode that its check has pinned; 0 = none */
 };
+
+void changes_disconnected(struct metaserver *m, uint64_t connection)
+{
+    LIST_EACH_OF(struct pending, p, &m->sessions->proposals, node) {
+        uint16_t code = p->request->code;
+        bool takes_name = code == MSG_meta_unlink || code == MSG_meta_rmdir ||
+                          code == MSG_meta_rename || code == MSG_meta_put;
+        if (takes_name && p->request->remote->connection == connection)
+            p->is_withdrawn = true;
+    }
+}
 
 bool changes_may_remove(const struct metaserver *m, uint64_t inode)
 {
@@ -226,7 +238,7 @@ static int refusal_of(struct metaserver *m, struct pending *p, struct err_text *
         (void)err_set(ERR_NO_SPACE, why, "the disks of the metaservers are full");
     if (refusal == 0)
         refusal = export_ceiling_refusal(m, p->request, why);
-    if (refusal == 0 && pausing_holds(m, p->request))
+    if (refusal == 0 && (p->is_withdrawn || pausing_holds(m, p->request)))
         return -ERR_BUSY;
     return refusal || !p->steps->check ? refusal : p->steps->check(m, p->request, &p->pinned, why);
 }

@@ -47,6 +47,9 @@ void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int 
 typedef void meta_command_fn(struct metaserver *m, void *arg, int status);
 void changes_propose(struct metaserver *m, struct wire_message message, meta_command_fn *done,
                      void *arg);
+/* The connection is closed. Its removals, renames and puts that still wait for recalls do not run:
+ * either the client sends them again, or their callers were killed (L88). */
+void changes_disconnected(struct metaserver *m, uint64_t connection);
 /* True if a proposed unlink or rename may remove the inode's last name. */
 bool changes_may_remove(const struct metaserver *m, uint64_t inode);
 /* True if a request with this code waits for recalls, or for its entry to be applied. */

@@ -250,6 +250,7 @@ void sessions_disconnected(struct metaserver *m, uint64_t connection)
         if (s->connection == connection)
             s->closed_ms = loop_now_ms();
     }
+    changes_disconnected(m, connection);
 }
 
 bool sessions_may_use(const struct metaserver *m, const struct rpc_request *request)

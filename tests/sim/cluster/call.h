@@ -36,6 +36,7 @@
     X(forge)     /* handle, flags: a chunk_change_kind for its first chunk, or 0 for a write */ \
     X(keep)      /* handle; gives other: its number in the ledger */                            \
     X(inherit)   /* other: such a number; gives the successor's handle */                       \
+    X(kill)      /* inode: the directory of a removal or rename whose caller is killed */       \
     X(hand_over) /* returns when the process executes its successor */                          \
     X(session)   /* data; gives other: its number, data: its owner; or takes these */           \
     X(lock)      /* handle, offset, size (0 = all), flags: a lock_type, tag: the owner */       \

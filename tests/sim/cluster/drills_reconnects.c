@@ -125,6 +125,38 @@ static void rename_without_a_reply(void)
         EXPECT(mount_call(site.clients[i], CALL(lookup, .inode = to, .name = "f")) == 0);
 }
 
+/* L88: the removal or rename waits in the socket, or at the leader, when its caller is killed. */
+static void removal_of_a_killed_caller(void)
+{
+    for (unsigned way = 0; way < 4; way++) {
+        bool is_in_socket = way % 2 == 0, is_rename = way >= 2;
+        char path[NAME_SIZE];
+        (void)snprintf(path, sizeof path, "d/f%u", way);
+        struct sample s = sample_put(path, 100);
+        uint64_t dir = inode_of("d");
+        struct call *removal = CALL(unlink, .inode = dir, .name = path + 2);
+        struct call *rename = CALL(rename, .inode = dir, .name = path + 2, .other = dir,
+                                   .other_name = "moved", .flags = RENAME_FLAG_NOREPLACE);
+        struct call *change = is_rename ? rename : removal;
+        world_sleep_us(3 * SECOND);
+        if (is_in_socket)
+            cut_off(site.clients[0]);
+        else
+            fall_silent_with_a_lease(site.clients[1], dir);
+        world_spawn(call_on_first, change);
+        world_sleep_us(2 * SECOND);
+        EXPECT(mount_call(site.clients[0], CALL(kill, .inode = dir)) == 0);
+        AWAIT(change->is_done);
+        if (is_in_socket)
+            reconnect(site.clients[0]);
+        world_sleep_us(15 * SECOND);
+        if (!is_in_socket)
+            reconnect(site.clients[1]);
+        EXPECT(mount_call(site.clients[2], CALL(lookup, .inode = dir, .name = path + 2)) == 0);
+        EXPECT(sample_try(site.clients[2], &s) == 0);
+    }
+}
+
 /* ---- changes of a file that outlast their call or their session ---- */
 
 static int truncate_to(struct sample *s, struct handle handle, uint64_t size)
@@ -399,6 +431,7 @@ const struct drill reconnect_drills[] = {
     DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
     DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
     DRILL(rename_without_a_reply, 3, 1, 2, .clients = 3),
+    DRILL(removal_of_a_killed_caller, 3, 1, 2, .clients = 3),
     DRILL(truncate_without_a_reply, 3, 1, 2, .clients = 3),
     DRILL(write_without_a_reply, 2, 1, 1, .clients = 2),
     DRILL(truncate_into_the_next_session, 3, 1, 2, .clients = 3),

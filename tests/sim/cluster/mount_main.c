@@ -310,6 +310,9 @@ static void start_call(struct call *call)
     case CALL_inherit:
         call->handle.of_client = map_get(&inherited, call->other);
         return on_done(call, call->handle.of_client ? 0 : -ERR_NO_ENTRY);
+    case CALL_kill:
+        client_caller_died(c, call->inode);
+        return on_done(call, 0);
     case CALL_hand_over:
         return hand_over(call);
     case CALL_session:
