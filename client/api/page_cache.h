@@ -65,6 +65,8 @@ void client_on_attr_recall(struct client *c, struct client_attr_hooks hooks);
 void client_attr_invalidated(struct client *c, uint64_t inode);
 /* Reports a change of the inode's permissions whose reply does not tell them to the kernel. */
 void client_attr_outdated(struct client *c, uint64_t inode);
+/* True if the file is open, and its mode, owner or group has changed since it came into use. */
+bool client_has_new_rights(struct client *c, uint64_t inode);
 
 /* Updates `attr` to the newest known version, and adds uncommitted writes. Its inode and version
  * must be set. Call it before passing on stored attributes: an append at a stale size overwrites

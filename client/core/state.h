@@ -379,6 +379,7 @@ struct client_file {
     bool is_promised;                /* a close has returned before all data was written */
     bool has_write_backs;   /* among the dirty data: the file may have had its last close */
     bool is_rewritten;      /* its writers replace truncated contents: see rewrite_note */
+    bool has_new_rights;    /* its mode, owner or group has changed while it was in use */
     struct file_data *data; /* data path, NULL until it needs it */
 };
 

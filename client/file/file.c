@@ -14,6 +14,7 @@
  * keep_inode and keep_handle write a change to the ledger, for a successor of the mount. */
 #include <stdlib.h>
 
+#include "client/api/page_cache.h"
 #include "client/core/kept.h"
 #include "client/core/queue.h"
 #include "client/core/tail.h"
@@ -139,6 +140,8 @@ void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased
     if (file_size(f) > f->longest_size)
         f->longest_size = file_size(f);
     f->attr = *attr;
+    if (old.inode != 0 && (attr->mode != old.mode || attr->uid != old.uid || attr->gid != old.gid))
+        f->has_new_rights = true;
     /* Chunks below the generation `frozen_below` are frozen, and that bound must not fall by
      * mistake. A clone freezes its source without a recall, so attributes that write-behind has
      * derived may lack the freeze. A real unfreeze in place also raises data_version. */
@@ -386,6 +389,11 @@ bool client_is_open(struct client *c, uint64_t inode)
 {
     const struct client_file *f = file_find(c, inode);
     return f && !list_empty(&f->handles);
+}
+
+bool client_has_new_rights(struct client *c, uint64_t inode)
+{
+    return client_is_open(c, inode) && file_find(c, inode)->has_new_rights;
 }
 
 uint64_t client_handle_inode(const struct client_handle *h)

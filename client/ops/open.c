@@ -192,7 +192,8 @@ static void start_open(struct opening *o)
         list_append(&c->opens_waiting, &o->node);
         return;
     }
-    if (!(o->flags & OPEN_NAMELESS) && delegs_reopen(o->file)) {
+    bool is_checked = o->who.uid == 0 || (o->who.flags & CALLER_CHECKED);
+    if (is_checked && !(o->flags & OPEN_NAMELESS) && delegs_reopen(o->file)) {
         opening_continue(o, 0);
         return;
     }

@@ -259,8 +259,10 @@ struct caller_rights caller_rights(pid_t pid, uint32_t uid)
     uint64_t held = id_inside(pid, "uid_map", uid) == 0
                         ? UINT64_MAX
                         : strtoull(status_of(pid, "CapEff:\t", space), NULL, 16);
-    return (struct caller_rights){.over_owners = (held & (1u << CAP_FOWNER | 1u << CAP_CHOWN)) != 0,
-                                  .over_groups = (held & 1u << CAP_FSETID) != 0};
+    return (struct caller_rights){
+        .over_owners = (held & (1u << CAP_FOWNER | 1u << CAP_CHOWN)) != 0,
+        .over_groups = (held & 1u << CAP_FSETID) != 0,
+        .over_modes = (held & (1u << CAP_DAC_OVERRIDE | 1u << CAP_DAC_READ_SEARCH)) != 0};
 }
 
 /* Root is confined if it lacks CAP_DAC_OVERRIDE, or runs in a user namespace of its own. Such a

@@ -43,6 +43,7 @@ bool caller_shares_pids(pid_t pid);
 struct caller_rights {
     bool over_owners; /* CAP_FOWNER or CAP_CHOWN */
     bool over_groups; /* CAP_FSETID */
+    bool over_modes;  /* CAP_DAC_OVERRIDE or CAP_DAC_READ_SEARCH */
 };
 /* `uid` is the one in the kernel's request. Root of the thread's namespace has all rights, because
  * overlayfs uses that uid for any thread. A thread that is not visible from here has none. */

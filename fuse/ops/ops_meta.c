@@ -42,7 +42,8 @@ static bool is_dots(const char *name)
  * `attr` is NULL if there is no such entry. */
 static void note_name(const struct request *r, const struct wire_attr *attr)
 {
-    estale_note_owner(&r->m->estale, r->name, attr);
+    bool may_be_old = attr && r->req && request_has_old_rights(r->req, attr->inode);
+    estale_note_owner(&r->m->estale, r->name, may_be_old ? NULL : attr);
     if (attr && S_ISDIR(attr->mode) && !is_dots(r->text))
         moved_put(&r->m->names, attr->inode, r->parent, r->text);
 }
@@ -368,9 +369,10 @@ static struct client_handle *open_without_name(struct mount *m, uint64_t inode)
     return handle && (client_handle_flags(handle) & OPEN_NAMELESS) ? handle : NULL;
 }
 
-/* What only an owner may set. */
+/* What only an owner may set, and what needs the permission to write. */
 enum {
-    SETATTR_OF_OWNER = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME
+    SETATTR_OF_OWNER = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME,
+    SETATTR_OF_WRITER = SETATTR_SIZE | SETATTR_MTIME_NOW,
 };
 
 /* Before Linux 5.11 the kernel clears set-id bits by a chmod in the name of the writer. It passes
@@ -416,6 +418,8 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     bool is_announced = set.valid == 0 && who.uid != 0;
     if (is_announced) /* the kernel has checked nothing: any user's chown(-1, -1) looks the same */
         who.flags = 0;
+    if (!handle && !(set.valid & SETATTR_OF_OWNER) && (set.valid & SETATTR_OF_WRITER))
+        request_check_again(req, inode, &who);
     request_mark_nfs_user(req, &who);
     if (is_announced || is_for_writer || protocol_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;

@@ -174,6 +174,7 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     uint32_t flags = convert_open_flags(fi->flags);
     struct client_caller who =
         flags & OPEN_TRUNCATE ? request_caller_with_groups(req) : request_caller(req);
+    request_check_again(req, inode, &who);
     if (flags & (OPEN_WRITE | OPEN_TRUNCATE))
         request_mark_nfs_user(req, &who);
     struct request *r = request_new(req);

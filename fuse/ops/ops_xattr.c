@@ -137,11 +137,20 @@ static bool may_have(const struct wire_attr *attr, const char *name)
     return attr->extras & ATTR_HAS_XATTRS;
 }
 
+/* The file's mode decides only on the attributes of users. */
+static struct client_caller caller_for(fuse_req_t req, fuse_ino_t inode, const char *name)
+{
+    struct client_caller who = request_caller(req);
+    if (strncmp(name, "user.", strlen("user.")) == 0)
+        request_check_again(req, inode, &who);
+    return who;
+}
+
 static void on_extras(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
     if (status == 0 && r->req && may_have(attr, (const char *)r->block->data)) {
-        struct client_caller who = request_caller(r->req);
+        struct client_caller who = caller_for(r->req, r->inode, (const char *)r->block->data);
         client_xattrs(r->m->client, &who, r->inode, on_values, r);
     } else {
         on_values(r, status, NULL, 0);
@@ -208,7 +217,7 @@ static uint32_t convert_flags(int flags)
 static struct client_caller setter(fuse_req_t req, fuse_ino_t inode, const char *name)
 {
     bool is_acl = strcmp(name, XATTR_ACL) == 0 || strcmp(name, XATTR_DEFAULT_ACL) == 0;
-    struct client_caller who = is_acl ? request_owner(req, inode) : request_caller(req);
+    struct client_caller who = is_acl ? request_owner(req, inode) : caller_for(req, inode, name);
     request_mark_nfs_user(req, &who);
     return who;
 }

@@ -341,6 +341,29 @@ struct client_caller request_caller(fuse_req_t req)
                                                           : request_anybody(req);
 }
 
+bool request_has_old_rights(fuse_req_t req, uint64_t inode)
+{
+    struct client *c = request_mount(req)->client;
+    const struct fuse_ctx *ctx = fuse_req_ctx(req);
+    struct wire_attr last = {.inode = inode};
+    if (ctx->pid == 0 || !client_has_new_rights(c, inode))
+        return false;
+    if (ctx->uid == 0) /* the leader allows root all that the kernel does */
+        return true;
+    struct caller_rights rights = caller_rights(ctx->pid, ctx->uid);
+    client_newest_attr(c, &last);
+    return !(rights.over_modes || rights.over_owners) ||
+           !caller_maps(ctx->pid, "uid_map", last.uid);
+}
+
+void request_check_again(fuse_req_t req, uint64_t inode, struct client_caller *who)
+{
+    if (who->uid == 0 || !(who->flags & CALLER_CHECKED) || !request_has_old_rights(req, inode))
+        return;
+    *who = request_caller_with_groups(req);
+    who->flags = 0;
+}
+
 void request_mark_nfs_user(fuse_req_t req, struct client_caller *who)
 {
     enum { THREAD_MS = 1000 }; /* no thread id is used again so soon */

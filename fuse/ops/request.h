@@ -135,6 +135,12 @@ struct client_caller request_caller(fuse_req_t req);
 /* The same, always with groups: they decide whether a change of a file takes its set-gid bit. They
  * are read from /proc, in some 10 us. A process in another pid namespace has none. */
 struct client_caller request_caller_with_groups(fuse_req_t req);
+/* L93: the kernel discards a reply's attributes if a write ends meanwhile, and then checks the
+ * caller by the old ones. True if the permissions of this open file have changed, and the leader
+ * can judge the caller as the kernel would. The caller must be waiting for `req`. */
+bool request_has_old_rights(fuse_req_t req, uint64_t inode);
+/* In that case, makes `who` a caller that the leader checks. */
+void request_check_again(fuse_req_t req, uint64_t inode, struct client_caller *who);
 /* The same for a write. It may be asynchronous, so that its caller can exit meanwhile (caller.h).
  */
 struct client_caller request_writer(fuse_req_t req);

@@ -735,6 +735,45 @@ def privileges_from_the_other(here, there):
         equal(oct(os.stat(there).st_mode), oct(0o100777))
 
 
+def revoked_beside_a_writer(here, there):
+    """L93: the kernel discards the new mode if a write ends during its request. A user must be refused all the same."""
+    def is_allowed(call, groups=()):
+        os.setgroups(groups), os.setegid(4321), os.seteuid(4321)
+        try:
+            call()
+        except OSError as error:
+            assert error.errno in (errno.EACCES, errno.ENODATA, errno.EPERM, errno.ESTALE), error
+            return False
+        finally:
+            os.seteuid(0), os.setegid(0)
+        return True
+
+    def write():
+        while True:
+            os.pwrite(file, b"x", 0)
+
+    file = opened(here)
+    os.fchown(file, 0, 1234)
+    os.setxattr(file, "user.name", b"value")
+    writer = multiprocessing.Process(target=write, daemon=True)
+    writer.start()
+    calls = (lambda: os.close(opened(here, os.O_RDWR)), lambda: os.truncate(here, 1), lambda: os.utime(here),
+             lambda: os.getxattr(here, "user.name"))
+    for call in calls * 3:
+        os.fchmod(file, 0o666)
+        os.chmod(there, 0o660)
+        assert not is_allowed(call)
+        assert is_allowed(call, [1234])
+    writer.kill()
+    os.mkdir(f"{here}.sticky")
+    os.chmod(f"{here}.sticky", 0o1777)
+    log = opened(f"{here}.sticky/log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
+    os.fchown(log, 4321, 0)
+    os.write(log, b"x")
+    os.chown(f"{there}.sticky/log", 0, 0)
+    assert not is_allowed(lambda: os.unlink(f"{here}.sticky/log"))
+
+
 def holes_of_a_mapping(here, _):
     """cp and tar ask for the data before the kernel has written it back."""
     file = opened(here)
@@ -902,7 +941,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           read_at_the_end, clone_of_a_clone,
                                           direct_beside_a_mapping,
                                           busy_mappers,
-                                          privileges_from_the_other,
+                                          privileges_from_the_other, revoked_beside_a_writer,
                                           holes_of_a_mapping, stat_during_an_append, mapped_during_an_append, changed_after_a_look, names_after_a_look,
                                           created_after_a_mkdir, only_the_notifier_notifies, moved_during_a_listing)}
 
