@@ -41,6 +41,7 @@ struct kept {
     struct buf *block;
     const uint8_t *request; /* in the block */
     size_t size;
+    bool is_interrupted; /* the kernel has said so, and does not say it again */
 };
 
 /* All that the worker sees. */
@@ -200,9 +201,28 @@ static void refuse(struct lock_filter *f, struct kept *take_k)
     kept_destroy(take_k);
 }
 
+struct interrupt {
+    struct fuse_in_header header;
+    struct fuse_interrupt_in in;
+};
+
+/* Records an interrupt of the running request with this number. False if there is none. */
+static bool note_interrupt(struct lock_filter *f, uint64_t unique)
+{
+    struct kept *k = map_get(&f->running, unique);
+    if (k)
+        k->is_interrupted = true;
+    return k != NULL;
+}
+
+/* A request that runs again gets its interrupt again, or its caller could not be killed. */
 static void pass(struct lock_filter *f, struct kept *take_k)
 {
+    uint64_t unique = header_of(take_k->request).unique;
+    const struct interrupt again = {{.len = sizeof again, .opcode = FUSE_INTERRUPT}, {unique}};
     f->process(f->m, take_k->block, take_k->request, take_k->size);
+    if (take_k->is_interrupted && note_interrupt(f, unique))
+        f->process(f->m, NULL, (const uint8_t *)&again, sizeof again);
     kept_destroy(take_k);
 }
 
@@ -328,6 +348,11 @@ bool lock_filter_lets_pass(struct lock_filter *f, const uint8_t *request, size_t
     struct client_lost_lock *lost;
     if (size < sizeof(struct fuse_in_header))
         return true;
+    if (header_of(request).opcode == FUSE_INTERRUPT && size >= sizeof(struct interrupt)) {
+        struct interrupt first;
+        memcpy(&first, request, sizeof first);
+        (void)note_interrupt(f, first.in.unique);
+    }
     unsigned count = locks_against(f, request, size, &lost);
     free(lost);
     if (count > 0)

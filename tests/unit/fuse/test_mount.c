@@ -416,6 +416,42 @@ static void killed_callers(void)
     }
 }
 
+static void on_harmless_signal(int)
+{
+}
+
+/* Starts a process whose open with O_TRUNC waits for the leader. */
+static pid_t truncate_in_child(const char *name)
+{
+    const char *path = at(name);
+    pid_t child = fork();
+    if (child == 0)
+        _exit(signal(SIGUSR1, on_harmless_signal) == SIG_ERR || open(path, O_WRONLY | O_TRUNC) < 0);
+    usleep(200000);
+    return child;
+}
+
+/* The kernel interrupts a request only once, also if another process's kill restarts it. */
+static void killed_after_a_restart(void)
+{
+    enum { REFUSALS = 1000 };
+    close(open(at("first"), O_CREAT | O_WRONLY, 0644));
+    close(open(at("second"), O_CREAT | O_WRONLY, 0644));
+    mt.meta->fail_status = -ERR_BUSY;
+    mt.meta->fail_code = MSG_meta_open;
+    mt.meta->fail_count = REFUSALS;
+    pid_t first = truncate_in_child("first"), second = truncate_in_child("second");
+    CU_ASSERT(kill(second, SIGUSR1) == 0 && kill(first, SIGKILL) == 0);
+    CU_ASSERT_EQUAL(waitpid(first, NULL, 0), first);
+    mt.meta->fail_code = MSG_meta_setattr;
+    usleep(700000); /* longer than the pause between two tries */
+    uint64_t killed_ms = loop_now_ms();
+    CU_ASSERT(kill(second, SIGKILL) == 0 && waitpid(second, NULL, 0) == second);
+    CU_ASSERT(loop_now_ms() < killed_ms + 20000); /* the call's deadline is 60 s */
+    mt.meta->fail_count = 0;
+    usleep(700000);
+}
+
 /* A lookup that gets no answer must not make the kernel detach what is mounted on that name. */
 static void failed_lookup(void)
 {
@@ -466,16 +502,17 @@ static void detached(void)
 
 CU_TestInfo tests_detached[] = {{"detached", detached}, CU_TEST_INFO_NULL};
 
-#define TESTS(T)        \
-    T(files)            \
-    T(large_and_mapped) \
-    T(directories)      \
-    T(attributes)       \
-    T(other_clients)    \
-    T(failed_write)     \
-    T(failed_removal)   \
-    T(killed_callers)   \
-    T(replicas)         \
+#define TESTS(T)              \
+    T(files)                  \
+    T(large_and_mapped)       \
+    T(directories)            \
+    T(attributes)             \
+    T(other_clients)          \
+    T(failed_write)           \
+    T(failed_removal)         \
+    T(killed_callers)         \
+    T(killed_after_a_restart) \
+    T(replicas)               \
     T(failed_lookup)
 CU_TestInfo tests_mount[] = {
 #define T(name) {#name, name},
