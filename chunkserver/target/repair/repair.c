@@ -236,21 +236,15 @@ static bool peer_is_current(const struct repair *r)
     return peer_has_reached(r, &r->found_version);
 }
 
-/* Reads the local block without a check. False if that fails. */
-static bool read_own_block(const struct repair *r, uint8_t ret_data[BLOCK_SIZE])
-{
-    uint32_t crc;
-    struct store_read read;
-    return store_read(r->dt->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, ret_data, &crc,
-                      &read, NULL) == 0 &&
-           read.size == BLOCK_SIZE;
-}
-
 /* True if the peer's block differs from the bad one in only one byte. */
 static bool peer_corrects_one_byte(const struct repair *r)
 {
     uint8_t bad[BLOCK_SIZE];
-    return read_own_block(r, bad) && chunk_block_corrects(r->data, bad);
+    uint32_t crc;
+    struct store_read read;
+    return store_read(r->dt->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, bad, &crc, &read,
+                      NULL) == 0 &&
+           read.size == BLOCK_SIZE && chunk_block_corrects(r->data, bad);
 }
 
 /* True if the peer's block may replace the bad one. An equal CRC alone is no proof, because an
