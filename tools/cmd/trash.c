@@ -54,7 +54,6 @@ static bool is_remote(const char *word)
     return strncmp(word, "cairn:", 6) == 0;
 }
 
-/* Connects, unless the path is in a mount. */
 /* Dies if the word is in a mount of another cluster than --cluster names. */
 static void check_cluster(struct run *r)
 {
@@ -67,6 +66,7 @@ static void check_cluster(struct run *r)
     free(place);
 }
 
+/* Connects, unless the path is in a mount. */
 static struct run *run_begin(const struct arguments *a)
 {
     struct run *r = scratch(sizeof *r);
