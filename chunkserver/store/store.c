@@ -28,7 +28,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
@@ -287,6 +286,7 @@ static int open_label(struct store *s, const char *path, const struct store_opti
                       bool *ret_new, struct err_text *why)
 {
     int status = label_open(s->root, &s->label_fd, why);
+    (void)snprintf(s->label_path, sizeof s->label_path, "%s/label", path);
     *ret_new = false;
     if (status == -ERR_NO_ENTRY && !o->init)
         return err_set(ERR_CONFIG, why,
@@ -302,19 +302,6 @@ static int open_label(struct store *s, const char *path, const struct store_opti
     if (status == 0)
         status = program_runs_at(&this_program, s->label.level, why);
     return status == 0 ? check_label(&s->label, o, path, why) : status;
-}
-
-/* Takes the incarnation from the clock. With a mere counter, a restored or cloned disk could repeat
- * a number that the cluster knows. The leader would then count it as in sync, although it lacks
- * that process's writes (D2). For the same reason the step is random if the clock is behind the
- * last number, as it is after one start with a clock that was ahead. */
-static uint64_t next_incarnation(uint64_t last)
-{
-    enum { STEP_MAX = 1 << 24 }; /* so a repeat is rare, and the numbers last for 10^12 starts */
-    struct timespec now;
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    uint64_t now_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-    return now_us > last ? now_us : last + 1 + random_u64() % STEP_MAX;
 }
 
 /* Publishes the position. It must be durable, or after a power cut an older leader would be
@@ -362,7 +349,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     /* If the cluster knows a later process than the label does, the disk may lack its writes. */
     bool is_behind = o->incarnation_above > s->label.incarnation;
     s->label.incarnation =
-        next_incarnation(is_behind ? o->incarnation_above : s->label.incarnation);
+        label_next_incarnation(is_behind ? o->incarnation_above : s->label.incarnation);
     if (is_new || !kept_all || is_behind)
         s->label.memory_since = s->label.incarnation;
     s->label.clean = s->label.has_lost_journal = false;

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
@@ -247,6 +248,19 @@ int label_read(int fd, struct label *ret_label, struct err_text *why)
     return 0;
 }
 
+/* Takes the incarnation from the clock. With a mere counter, a restored or cloned disk could repeat
+ * a number that the cluster knows. The leader would then count it as in sync, although it lacks
+ * that process's writes (D2). For the same reason the step is random if the clock is behind the
+ * last number, as it is after one start with a clock that was ahead. */
+uint64_t label_next_incarnation(uint64_t last)
+{
+    enum { STEP_MAX = 1 << 24 }; /* so a repeat is rare, and the numbers last for 10^12 starts */
+    struct timespec now;
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    uint64_t now_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
+    return now_us > last ? now_us : last + 1 + random_u64() % STEP_MAX;
+}
+
 int store_set_scrub(struct store *s, const struct store_scrub *scrub)
 {
     lock_mutex(&s->label_lock);
@@ -284,11 +298,31 @@ int store_check_present(struct store *s)
     return store_failed(s, NULL);
 }
 
+/* True if a copy of this disk has been put at its path, for example mounted over it. The next start
+ * would take that copy, which lacks all writes from now on. Another disk there does no harm. */
+static bool is_covered(const struct store *s)
+{
+    struct stat st, named;
+    struct label found;
+    if (fstat(s->label_fd, &st) != 0 || stat(s->label_path, &named) != 0 ||
+        (named.st_dev == st.st_dev && named.st_ino == st.st_ino))
+        return false;
+    int fd = open(s->label_path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_copy = label_read(fd, &found, NULL) == 0 &&
+                   memcmp(&found.target, &s->label.target, sizeof found.target) == 0;
+    (void)close(fd);
+    return is_copy;
+}
+
 /* Checks that the disk responds. -ERR_IO: it does not. If the last probe has failed, too (`again`),
  * a write of the label decides whether the target fails. */
 int store_probe(struct store *s, bool again)
 {
     int status = store_check_present(s);
+    if (status == 0 && is_covered(s))
+        status = store_fail(s, "a copy of this disk was put at its path", ESTALE);
     if (status != 0 || store_disk_answers(s))
         return status;
     if (!again)

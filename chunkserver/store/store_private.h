@@ -8,6 +8,7 @@
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
 
+#include <limits.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <lmdb.h>
@@ -64,6 +65,8 @@ int label_read(int fd, struct label *ret_label, struct err_text *why);
 int label_write(int fd, struct label *l); /* durable on return; raises the sequence */
 /* Writes both slots, where a later start must not fall back to the old contents. */
 int label_write_both(int fd, struct label *l);
+/* A number above `last` that no copy of this disk is likely to take. */
+uint64_t label_next_incarnation(uint64_t last);
 /* True if the last power cut may have interrupted this generation of the intent log. */
 static inline bool label_was_cut(const struct label *l, uint64_t generation)
 {
@@ -356,6 +359,7 @@ struct atomic_counters {
 struct store {
     uint32_t magic;
     int root, trash, label_fd;
+    char label_path[PATH_MAX];  /* by which the next start will look for the label */
     pthread_mutex_t label_lock; /* held while the label is flushed, which may take seconds */
     struct label label;
     pthread_mutex_t told_lock;      /* guards `position` and `failure`, which the loop asks for */

@@ -562,7 +562,25 @@ static void moved_journal_fails_the_target(void)
     tear_down();
 }
 
+static void covering_copy_fails_the_target(void)
+{
+    struct disk *other = disk_create(DISK_BYTES);
+    set_up_with_journal();
+    files_copy(fixture_host(), TARGET "/label", fixture_host(), SAVED);
+    host_unmount(fixture_host(), t.disk);
+    host_mount(fixture_host(), TARGET, other);
+    CU_ASSERT_EQUAL(store_probe(t.store, false), 0);
+    files_copy(fixture_host(), SAVED, fixture_host(), TARGET "/label");
+    CU_ASSERT_EQUAL(store_probe(t.store, false), -ERR_TARGET_FAILED);
+    host_unmount(fixture_host(), other);
+    host_mount(fixture_host(), TARGET, t.disk);
+    cut_power();
+    CU_ASSERT_EQUAL_FATAL(start(), 0);
+    tear_down();
+}
+
 CU_TestInfo journal_tests[] = {
+    {"covering_copy_fails_the_target", covering_copy_fails_the_target},
     {"moved_journal_fails_the_target", moved_journal_fails_the_target},
     {"deleted_journal_fails_the_target", deleted_journal_fails_the_target},
     {"resolved_suspect_has_no_stale_crcs", resolved_suspect_has_no_stale_crcs},
