@@ -855,7 +855,9 @@ def names_after_a_look(here, there):
         os.chmod(f"{mine}/old", 0o600)  # the kernel checks the owner that it has, even if that is invalid
         os.seteuid(0)
 
-    after_a_look(here, there, create, move, give_away)
+    os.mkdir(there)
+    for attempt in range(4):  # on a busy machine, an entry may expire by itself before the check
+        after_a_look(f"{here}/{attempt}", f"{there}/{attempt}", create, move, give_away)
 
 
 def created_after_a_mkdir(here, there):
