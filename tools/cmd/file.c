@@ -351,6 +351,10 @@ static int mkdir_one(void *makes_parents, struct blocking_client *b, const char 
 
 static int run_mkdir(const struct arguments *a)
 {
+    const char *cluster;
+    const struct place *places = command_places(a, &cluster);
+    for (unsigned i = 0; i < a->word_count; i++)
+        exit_if_failed(place_check_writable(&places[i], a->words[i]));
     return places_each(a, 0, mkdir_one, &(bool){option_given(a, "parents")});
 }
 

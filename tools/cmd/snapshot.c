@@ -34,6 +34,7 @@ static int parse_path(const struct arguments *a, struct subject *s)
     if (code != EXIT_GOOD)
         return code;
     scratch_defer(free, place);
+    s->place = place;
     if (!place->is_remote)
         return complain_text(EXIT_USAGE,
                              "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",

@@ -8,7 +8,8 @@
 /* What a snapshot command works on: the path in its first word, and that path's cluster. */
 struct subject {
     char cluster[CLUSTER_TEXT_MAX];
-    char path[PATH_MAX]; /* without "." and needless slashes; "" = none was given */
+    char path[PATH_MAX];       /* without "." and needless slashes; "" = none was given */
+    const struct place *place; /* of that path, as it was named; or NULL */
     struct blocking_client *admin;
 };
 

@@ -167,6 +167,7 @@ static int run_restore(const struct arguments *a)
         return run_diff(a);
     require_key(a, "cp -a");
     const struct subject *s = subject_open(a);
+    exit_if_failed(place_check_writable(s->place, a->words[0]));
     struct put_back p = prepare(a, s, true);
     if (!option_given(a, "yes") && isatty(STDIN_FILENO) &&
         !confirm_on_terminal(

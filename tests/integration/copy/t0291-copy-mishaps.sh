@@ -56,6 +56,8 @@ mount --bind -o ro "$M" "$L/disk" && touch "$M/kept"
 refuse "rm in a read-only mount" 7 'read-only' "$cairn" rm "$L/disk/kept"
 refuse "mv" 7 'read-only' "$cairn" mv "$L/disk/kept" cairn:/moved
 refuse "sync" 7 'read-only' "$cairn" sync cairn:/acl "$L/disk/new"
+refuse "mkdir" 7 'read-only' "$cairn" mkdir "$L/disk/new"
+refuse "snapshot restore" 7 'read-only' "$cairn" snapshot restore "$L/disk" any --yes
 check "it is a source" "$cairn" cp "$L/disk/kept" "$L"
 umount "$L/disk"
 
