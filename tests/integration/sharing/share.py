@@ -195,6 +195,12 @@ def cut_under_a_busy_reader(here, there):
                 raise
             return os.pread(reader, 65536, at)
 
+    def has_zeros_behind_the_end(part, at):
+        # A read that the truncate overtakes begins with the pages that were still cached.
+        zeros_at = at + len(part.rstrip(b"\0"))
+        return (part.endswith(b"\0") and part.rstrip(b"\0") == data[at:zeros_at] and
+                (zeros_at == new_end.value or zeros_at > new_end.value and (zeros_at == at or zeros_at % mmap.PAGESIZE == 0)))
+
     def read():
         # Linux 5.10 shows zeros behind the new end once in 130 truncates, until it asks for the size (docs/reference/limits.md).
         # By chance, 3 of the 20 truncates here then show them in one run of 2,000.
@@ -203,11 +209,12 @@ def cut_under_a_busy_reader(here, there):
             while not is_over.value:
                 at = 0
                 while part := part_at(at):
-                    if races < 2 and b"\0" in part and part == data[at:new_end.value][:len(part)].ljust(len(part), b"\0"):
+                    if races < 2 and has_zeros_behind_the_end(part, at):
                         races += 1
                         os.fstat(reader)
                         break
-                    equal(part, data[:len(part)], f"at {at}:")
+                    rest = part.lstrip(b"x")
+                    equal(rest, b"", f"at {at + len(part) - len(rest)}, with the end at {new_end.value}:")
                     at += len(part)
                 passes.value += 1
         finally:
@@ -215,6 +222,7 @@ def cut_under_a_busy_reader(here, there):
 
     def cut():
         for size in (0, 100, 8192, 50000) * 5:
+            new_end.value = len(data)
             os.pwrite(writer, data, 0)
             os.fstat(reader)  # it has the turn, and begins to read
             new_end.value = size
