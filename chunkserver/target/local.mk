@@ -30,7 +30,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/repair/repair_state.c %D%/repair/repair.h \
     %D%/repair/repair.c \
     %D%/repair/scrub.c \
-    %D%/repair/small_file.c \
+    %D%/repair/small_file.c %D%/repair/small_file.h \
     %D%/repair/stray.c \
     %D%/repair/stray_offer.c \
     %D%/repair/survey.c \

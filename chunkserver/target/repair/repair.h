@@ -3,6 +3,7 @@
 #ifndef CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
 #define CAIRN_CHUNKSERVER_TARGET_REPAIR_REPAIR_H
 
+#include "chunkserver/target/repair/small_file.h"
 #include "chunkserver/target/serve/hashes.h"
 
 /* The copy of the table on the disk (kept_table.c). */
@@ -210,17 +211,6 @@ void differences_on_told(struct disk_target *dt, struct rpc_request *take_reques
 void differences_on_hashes(struct disk_target *dt, struct rpc_request *take_request);
 void differences_start(struct disk_target *dt);
 void differences_tick(struct disk_target *dt);
-
-/* ---- small_file.c; these wait for the disk ---- */
-
-struct small_file {
-    const char *name, *fresh_name;
-    uint64_t magic;
-};
-/* Replaces the file atomically and durably. Returns 0 or a negated err. */
-int small_file_write(int dir, const struct small_file *file, struct slice contents);
-/* Appends the contents; nothing if the file is missing or damaged. */
-void small_file_read(int dir, const struct small_file *file, struct bytes *out);
 
 /* ---- stray.c ---- */
 
