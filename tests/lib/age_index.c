@@ -2,16 +2,21 @@
  * so that the pages lie as scattered as on a real disk.
  *
  *   age-index DIRECTORY LAYOUT SHARDS FIRST COUNT
+ *   age-index DIRECTORY BOOT-ID
  *
  * The chunks get no files. That is enough for a start, a listing and a resync that finds no
  * difference, but not for a scrub. Their inode numbers were never given out, so the leader leaves
- * them alone. Two targets that get the same arguments are in sync. */
+ * them alone. Two targets that get the same arguments are in sync.
+ *
+ * After each new mount, the target would search for the files (orphans.c). The second form records
+ * that search as done. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "chunkserver/target/repair/small_file.h"
 #include "common/ring/ring.h"
 
 enum { COMMIT_COUNT = 4096, FIRST_INODE = 1000000000, GENERATION = 1700000000, LENGTH = 1000 };
@@ -32,11 +37,22 @@ static int open_target(const char *path, struct store **ret_store, struct err_te
                       why);
 }
 
+static int skip_search(const char *path, const char *boot_id)
+{
+    const struct small_file searched = {"searched", "searched.new", UINT64_C(0x4145534e52494143)};
+    uint8_t instance[INSTANCE_SIZE];
+    int root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    label_instance(root, boot_id, 0, instance);
+    return small_file_write(root, &searched, slice_of(instance, sizeof instance));
+}
+
 int main(int argc, char **argv)
 {
     static struct index_change changes[COMMIT_COUNT];
     struct err_text why = {""};
     struct store *s;
+    if (argc == 3)
+        return skip_search(argv[1], argv[2]) != 0;
     if (argc != 6 || open_target(argv[1], &s, &why) != 0) {
         (void)fprintf(stderr, "usage: age-index DIRECTORY LAYOUT SHARDS FIRST COUNT\n%s\n",
                       why.text);

@@ -19,4 +19,4 @@ check_PROGRAMS += %D%/hard-disk %D%/age-index
 %C%_hard_disk_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
 %C%_hard_disk_LDADD = $(BASE_LIBS) $(FUSE_LIBS) -lm
 %C%_age_index_SOURCES = %D%/age_index.c
-%C%_age_index_LDADD = chunkserver/store/libstore.a $(LMDB_LIBS) $(RING_LIBS)
+%C%_age_index_LDADD = chunkserver/target/libtarget.a chunkserver/store/libstore.a $(LMDB_LIBS) $(RING_LIBS)

@@ -83,6 +83,7 @@ for chunks in 20000 "${CHUNKS:-200000}"; do
     must "$cairn" dev start c2
     must c1_starts
     must c1_shuts_down
+    must "$helpers/age-index" "$D/c1/data" "$(cat /proc/sys/kernel/random/boot_id)"
     measure clean_start "$chunks" serves_within 60
     must wait_for 600 all_copies
     measure return "$chunks" c2_returns
