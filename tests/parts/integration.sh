@@ -102,7 +102,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
     t0203-*) needs="build/packages build/tree" ;;
     t0237-*) # it downloads, and then makes a network of its own
         [ "$check" != soak ] || continue
-        needs="build/release build/linux-6.1" isolate=(unshare --mount --propagation slave) settings=("CAIRN_KERNEL=$out/linux-6.1") ;;
+        queue=emulates needs="build/release build/linux-6.1" isolate=(unshare --mount --propagation slave) settings=("CAIRN_KERNEL=$out/linux-6.1") ;;
     esac
     stamp=$own_hash job "integration/$subject/$name" $queue $limit "$needs" "$(script_inputs "$script") $programs" \
         env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
