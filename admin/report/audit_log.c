@@ -132,7 +132,7 @@ static void fetch_events(struct audit_log *l, int64_t since_ns)
 static void add_name(struct directory *d, uint64_t inode, struct slice name)
 {
     if (!map_get(&d->names, inode)) /* a name that is there may be borrowed */
-        (void)map_put(&d->names, inode, memcpy(xcalloc(name.size + 1, 1), name.data, name.size));
+        (void)map_put(&d->names, inode, xstrndup((const char *)name.data, name.size));
 }
 
 /* Fetches the directory's parent and, if `lists`, its names. The cursor UINT64_MAX asks for no

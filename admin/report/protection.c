@@ -155,8 +155,11 @@ static void make_rows(struct report *r)
 static void add_quotas(struct report *r, struct slice quotas)
 {
     struct map by_dir = {0};
-    for (struct rec_quota_info q; rec_quota_info_next(&quotas, &q);)
-        free(map_put(&by_dir, q.dir, memcpy(xcalloc(1, sizeof q), &q, sizeof q)));
+    for (struct rec_quota_info q; rec_quota_info_next(&quotas, &q);) {
+        struct rec_quota_info *copy = xmalloc(sizeof *copy);
+        *copy = q;
+        free(map_put(&by_dir, q.dir, copy));
+    }
     for (struct row *row = r->rows; row < r->rows + r->count; row++) {
         const struct rec_quota_info *q = row->dir.quota ? map_get(&by_dir, row->dir.quota) : NULL;
         if (q)

@@ -41,14 +41,14 @@ static struct cell slice_or_dash(struct slice s)
 
 static struct cell count_cell(uint64_t number)
 {
-    struct cell cell;
+    struct cell cell = {""};
     (void)text_count(number, cell.text);
     return cell;
 }
 
 static struct cell bytes_cell(uint64_t bytes)
 {
-    struct cell cell;
+    struct cell cell = {""};
     (void)text_bytes(bytes, cell.text);
     return cell;
 }

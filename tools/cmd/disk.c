@@ -41,7 +41,7 @@ static int complain_if_error(int status, const struct err_text *why)
 static void read_state(struct change *c)
 {
     struct err_text why = {""};
-    struct msg_forgotten_disks_r forgotten;
+    struct msg_forgotten_disks_r forgotten = {0};
     int status = host_find(NULL, NULL, &c->host, &why);
     if (status != -ERR_CONFIG) /* the chunkserver has its address already */
         die_if_error(status, &why);

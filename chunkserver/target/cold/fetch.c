@@ -208,7 +208,7 @@ static void take_blocks(struct fetch *f, struct ask *a)
         f->bufs[part] = buf_ref(a->data);
         w->data[part] = a->data->data;
     }
-    const bool *bad = f->order.replica != 0 ? memchr(a->good, false, a->blocks.count) : NULL;
+    const bool *bad = f->order.replica != 0 ? memchr(a->good, 0, a->blocks.count) : NULL;
     if (bad) {
         f->result.has_suspect = true;
         f->result.suspect = a->blocks.first + (uint32_t)(bad - a->good);
