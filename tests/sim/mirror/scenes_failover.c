@@ -312,6 +312,8 @@ static void own_replicas_in_round(void)
     insist_at(now.primary, "mkdir cairn:/in/a cairn:/in/gone cairn:/in/tmp");
     insist_at(now.primary, "cp cairn:/in/f9000-0 cairn:/in/a/f");
     insist_at(now.primary, "cp cairn:/in/f9000-0 cairn:/in/gone/f");
+    insist_at(now.primary, "storage get cairn:/in/a/f");
+    bool has_chunks = strstr(said, " of ") != NULL; /* a copy of zeros is a hole */
     insist_at(now.standby, "mirror run --once");
     insist_at(now.standby, "storage set cairn:/in --replicas 3 -r --wait --yes");
     insist_at(now.standby, "storage set cairn:/in/tmp --replicas 1 --yes");
@@ -328,7 +330,7 @@ static void own_replicas_in_round(void)
         world_fail("the storage has changed from\n%sto\n%s", wanted, said);
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
         insist_at(now.standby, "storage get cairn:/in/%s", files[i]);
-        EXPECT(strstr(said, "3 of 3"));
+        EXPECT(strstr(said, has_chunks || i == 0 ? "3 of 3" : " 3 "));
     }
     EXPECT(cairn_at(now.standby, HOUR, "fsck") == EXIT_GOOD);
 }
