@@ -226,8 +226,7 @@ void work_pool_drain(struct work_pool *pool)
     while (pool->unfinished_count > 0)
         CHECK(pthread_cond_wait(&pool->drained, &pool->lock) == 0);
     unlock(pool);
-    loop_post_cancel(pool->loop, on_done, pool);
-    on_done(pool);
+    on_done(pool); /* the workers' own post will find nothing to do */
     CHECK(pool->pending == 0);
 }
 
@@ -240,6 +239,8 @@ void work_pool_destroy(struct work_pool *pool)
     unlock(pool);
     for (unsigned i = 0; i < pool->started; i++)
         CHECK(pthread_join(pool->threads[i], NULL) == 0);
+    /* Not before the join: a worker posts after its work has counted as finished. */
+    loop_post_cancel(pool->loop, on_done, pool);
     (void)pthread_cond_destroy(&pool->available);
     (void)pthread_cond_destroy(&pool->drained);
     (void)pthread_mutex_destroy(&pool->lock);

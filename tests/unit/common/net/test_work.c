@@ -217,16 +217,23 @@ static void submit_again(struct work *work)
         CU_ASSERT_EQUAL(work_submit(series_pool, work), 0);
 }
 
-/* A woken thread does not sleep again for the pool's lock. On one core it often runs at once. */
+/* On one core a woken thread often preempts its waker. Returns the former affinity. */
+static cpu_set_t use_one_core(void)
+{
+    cpu_set_t all, one = {};
+    CPU_SET((unsigned)sched_getcpu(), &one);
+    CU_ASSERT_FATAL(sched_getaffinity(0, sizeof all, &all) == 0);
+    CU_ASSERT(sched_setaffinity(0, sizeof one, &one) == 0);
+    return all;
+}
+
+/* A woken thread does not sleep again for the pool's lock. */
 static void a_work_costs_one_sleep(void)
 {
     enum { WORKS_AND_SLACK = WORKS + WORKS / 20 };
     struct work work = {.run = note_sleeps, .done = submit_again};
     struct rusage before, after;
-    cpu_set_t all, one = {};
-    CPU_SET((unsigned)sched_getcpu(), &one);
-    CU_ASSERT_FATAL(sched_getaffinity(0, sizeof all, &all) == 0);
-    CU_ASSERT(sched_setaffinity(0, sizeof one, &one) == 0);
+    cpu_set_t all = use_one_core();
     series_pool = work_pool_create(f.loop, 1, 1);
     done_count = 0;
     CU_ASSERT(getrusage(RUSAGE_THREAD, &before) == 0 && work_submit(series_pool, &work) == 0);
@@ -240,9 +247,39 @@ static void a_work_costs_one_sleep(void)
     CU_ASSERT(sched_setaffinity(0, sizeof all, &all) == 0);
 }
 
+static void do_nothing(struct work *)
+{
+}
+
+static void count_post(void *count)
+{
+    ++*(unsigned *)count;
+}
+
+/* The worker posts after it has woken the destroying thread. If that post survived, the loop would
+ * lock a mutex that is destroyed and freed, and so end the test. */
+static void no_post_outlives_its_pool(void)
+{
+    enum { ROUNDS = 200 };
+    cpu_set_t all = use_one_core();
+    unsigned turns = 0;
+    done_count = 0;
+    for (unsigned round = 1; round <= ROUNDS; round++) {
+        struct work work = {.run = do_nothing, .done = count_done};
+        struct work_pool *pool = work_pool_create(f.loop, 1, 1);
+        CU_ASSERT_EQUAL(work_submit(pool, &work), 0);
+        work_pool_destroy(pool);
+        loop_post(f.loop, count_post, &turns);
+        CU_ASSERT(wait_for(&turns, round));
+    }
+    CU_ASSERT_EQUAL(done_count, ROUNDS);
+    CU_ASSERT(sched_setaffinity(0, sizeof all, &all) == 0);
+}
+
 #define TESTS(T)                           \
     T(a_blocked_list_file_holds_up_no_end) \
     T(a_work_costs_one_sleep)              \
+    T(no_post_outlives_its_pool)           \
     T(strands_keep_order)                  \
     T(limit_and_destroy)                   \
     T(drain_keeps_the_pool)                \
