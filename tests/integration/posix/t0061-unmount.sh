@@ -56,6 +56,7 @@ syncs_subdirectory() { # COMMAND...
     kill -CONT "$chunkserver" && wait_for 30 "$@" "$job" && return $status
 }
 cp "$top/fuse/mount.cairn" "$build/fuse/cairn-mount" "$work/sbin"
+refuse "a mount for another namespace is not made in this one" 1 "nsenter" "$work/sbin/mount.cairn" "$D" "$job" -N /proc/1/ns/mnt
 check "the helper waits for the disks in the mount of a subdirectory" syncs_subdirectory "$work/sbin/umount.fuse.cairn"
 check "and so does cairn umount" syncs_subdirectory "$cairn" umount
 
