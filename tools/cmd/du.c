@@ -307,6 +307,9 @@ static int run_du(const struct arguments *a)
         die(EXIT_USAGE, "--sort takes size, disk, files or name");
     if (!sort && l.depth > 0)
         sort = "name";
+    const char *cluster;
+    if (option_given(a, "cluster")) /* refuses a mount of another cluster */
+        (void)command_places(a, &cluster);
     int code = du_in_mounts(a, &l) ? l.code : places_each(a, 0, du_each, &l);
     print_and_release(&l, sort, a->is_json);
     return code;

@@ -97,4 +97,6 @@ mkdir -p "$M/tree/sub" && seq 100000 | tee "$M/tree/"{changed,removed,sub/kept} 
 check "cp copies to another cluster" eval '"$cairn" cp -r "$M/tree" "$other/mnt/tree" && is_equal'
 echo more >> "$M/tree/changed" && rm "$M/tree/removed"
 check "so does sync" eval '"$cairn" sync --delete "$M/tree" "$other/mnt/tree" && is_equal'
+refuse "a mount of one cluster does not answer for the other" 2 "names another one" "$cairn" du "$M/tree" --cluster "$other"
+check "but for its own" "$cairn" du "$M/tree" --cluster "$D"
 check "cluster stops" cluster_down
