@@ -26,10 +26,15 @@ add_meta(struct health_report *r, unsigned node, enum health health, const char 
 
 static void add_failed_checkpoint(struct health_report *r, unsigned node, struct slice error)
 {
+    struct slice missing = slice_str(err_text(-ERR_NO_ENTRY));
+    bool lacks_directory =
+        error.size >= missing.size && slice_equal(slice_of(error.data, missing.size), missing);
     add_meta(r, node, HEALTH_ERR,
-             "CHECKPOINT_FAILED  m%u: %.*s; its log grows until a checkpoint succeeds; free some "
-             "space or replace the disk, then run: cairn meta checkpoint --node m%u",
-             node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
+             "CHECKPOINT_FAILED  m%u: %.*s; its log grows until a checkpoint succeeds; %s, "
+             "then run: cairn meta checkpoint --node m%u",
+             node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data,
+             lacks_directory ? "restart that metaserver" : "free some space or replace the disk",
+             node);
 }
 
 /* Reports a metaserver that is low on space. m->space_level is its own level, and s->space_level

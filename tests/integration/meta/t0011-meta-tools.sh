@@ -64,7 +64,7 @@ sleep 0.5
 code=$?
 check "it says that no checkpoint was written" bash -c "cat '$work/failed'; [ $code = 1 -o $code = 3 ] &&
     grep 'm$follower could not write a checkpoint' '$work/failed'"
-refuse "health is an error" 2 "CHECKPOINT_FAILED  m$follower: .*free some space or replace the disk" \
+refuse "health is an error" 2 "CHECKPOINT_FAILED  m$follower: .*restart that metaserver" \
     "$cairn" health --cluster "$D"
 check "ls marks it" bash -c "timeout 20 '$cairn' meta ls --cluster '$D' | grep -E '^m$follower .*FAILED'"
 check "the daemon is started again" bash -c "
