@@ -1,5 +1,5 @@
 """What an operator does, as the guide tells it. A command may be refused; what it has begun must end."""
-import glob, itertools, os, re, signal, subprocess, time
+import contextlib, glob, itertools, os, re, signal, subprocess, time
 
 import journal
 from cluster import wait_for
@@ -215,8 +215,17 @@ def is_compared(e, taken):
     return sum(text.split()[0] == taken.name for _, text in journal.lines('COMPARED')) >= e.stage.snapshots.get(taken, 0)
 
 
+def calm_server(e):
+    """A server that has no fault, and gets none until the event ends."""
+    for server in e.chance.sample(e.site.servers, len(e.site.servers)):
+        with contextlib.suppress(Busy):
+            e.claim(*all_of(server))
+            return server
+    raise Busy
+
+
 def remove_snapshot(e, directory, name):
-    host = e.chance.choice(e.site.servers)
+    host = calm_server(e) if e.stage.is_gentle else e.chance.choice(e.site.servers)  # a command dies with its own host
     done = host.cairn('snapshot', 'rm', f'cairn:/{directory}', name, '--yes')
     if done.returncode != NOT_FOUND:
         e.judge(done, host)
