@@ -96,18 +96,9 @@ P
 check "it starts from the older one" wait_for $patience grep -aq meta.start "$work/m$late.log"
 check "it found the newest damaged" grep -aq checkpoint.bad "$work/m$late.log"
 check "the log behind the older one was there" bash -c "! grep -aqE 'snapshot.fetch|log is damaged' '$work/m$late.log' '$work/m$late.err'"
-# With one other gone, the second hands over to it when it leads.
-equal_at_late() {
-    local other=$(( late % 3 + 1 )) third=$(( (late + 1) % 3 + 1 )) result=1
-    meta_end $third 9
-    for _ in 1 2 3 4 5; do
-        wait_for $patience touch "$M/first" || break
-        [ "$(leader)" = "$late" ] && { listing now; cmp -s "$work/before" "$work/now"; result=$?; break; }
-        meta_end $other 15; meta_start $other; sleep 1
-    done
-    meta_start $third
-    return $result
-}
+# It cannot lead before it has applied its log, which takes a while in the long form.
+leads() { "$cairn" meta transfer "m$late" --cluster "$addresses" && touch "$M/first" && [ "$(leader)" = "$late" ]; }
+equal_at_late() { wait_for $patience leads && listing now && cmp "$work/before" "$work/now"; }
 check "it leads and has all names" equal_at_late
 
 # power cut, and killed again and again while it builds the database anew
