@@ -88,7 +88,10 @@ def compare(cluster, inodes, copies=None):
     """The disks shall hold so many whole and equal copies of each chunk of these files, and nothing else: (chunks, what is wrong).
     Without `copies`: as many as its shard has."""
     wrong, chunks = [], 0
-    for (directory, name), places in everything(cluster).items():
+    for (directory, name), listed in everything(cluster).items():
+        places = [place for place in listed if os.path.exists(place[1])]  # the listing can be minutes old
+        if not places:
+            continue
         found = [Chunk(path) for _, path in places]
         servers = [server for server, _ in places]
         if found[0].id[0] not in inodes:
