@@ -244,7 +244,8 @@ static void lost_copies_and_checkpoints(void)
     healthy();
     status.leader = 3;
     status.checkpoint_error = slice_str("no space left");
-    expect_one(HEALTH_ERR, "CHECKPOINT_FAILED  m3: no space left");
+    expect_one(HEALTH_ERR, "CHECKPOINT_FAILED  m3: no space left; its log grows until a checkpoint "
+                           "succeeds; free some space or replace the disk");
 }
 
 /* A member's own checkpoint: a failed one is an error with its fix, once for the leader; one that
