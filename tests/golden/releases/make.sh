@@ -7,12 +7,15 @@
 begin release
 grep -qxF "# sources $(cd "$top" && python3 "$lib/pool_inputs.py")" "$top/tests/parts/release-times.txt" ||
     { not_ok "./check.sh release has passed with exactly these sources, in one run"; exit 1; }
+# A journal grows with its file system, and its checksums do not compress.
+own_disk || { not_ok "a loop device"; exit 1; }
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 version=$("$cairn" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
 
 cool() { timeout 60 "$cairn" storage set "$M/cold/$1" --cold 2+1 --after 0 --force --wait "${@:2}"; } # DIRECTORY OPTION...
 is_packed() { "$cairn" file locate "$1" -o json | grep -E '"bundle_offset": ?[0-9]'; }
-has_only_parts() { [ "$(find "$D"/c?/data/[0-9]*-* -name "$(printf %x "$(stat -c %i "$1")").*" | wc -l)" = 3 ]; }
+has_no_replicas() { [ -z "$(find "$D"/c?/data/[0-9]*-* -name "$(printf %x "$(stat -c %i "$1")").*")" ]; }
+rewrite() { cp -p "$1" "$work/same" && dd if="$work/same" of="$1" conv=notrunc,fsync && touch -r "$work/same" "$1"; } # the listing stays true
 
 few_shards 16 --chunk 5
 sed -i '/^\[node\]/a class = ssd' "$D"/c[45]/chunkserver.conf
@@ -30,6 +33,8 @@ check "an audit log" "$cairn" config set audit_size 16MiB
 check "limits for users and a group" sh -c "'$cairn' quota set --user default --size 1G && '$cairn' quota set --user 1501 --size 1M --mail ann@example.org &&
     '$cairn' quota set --group 1502 --files 100"
 check "a policy" "$cairn" config set scrub_every 7d
+check "one with a spelling of level 8" "$cairn" config set pack_after 2w
+refuse "a refusal for the audit log" 7 'needs 11 disks' "$cairn" storage set "$M/three" --cold 8+3
 mkdir -p "$M/limited/scratch" "$M/removed"
 echo linked > "$M/limited/file"
 ln "$M/limited/file" "$M/limited/link"
@@ -68,22 +73,23 @@ check "a short last chunk" eval 'truncate -s 64M "$M/cold/ends/short" && echo en
 check "a rule with a rate" cool ends --bwlimit 50M
 check "a copy by the reconciler" eval 'truncate -s 1100000 "$M/cold/ends/cut" && cool ends'
 check "a clone and a thaw of cold chunks" sh -c "cd '$M/cold/plain' && '$cairn' cp cairn:/cold/plain/file cairn:/cold/clone && echo more >> thawed && sync thawed"
-for name in plain packed; do check "the replicas of $name are gone" wait_for 60 has_only_parts "$M/cold/$name/file"; done
+for name in plain packed; do check "the replicas of $name are gone" wait_for 60 has_no_replicas "$M/cold/$name/file"; done
 check "a write to a packed file, and a removal" sh -c "cd '$M/bundled' && echo more >> 3 && rm 4 && sync 3 ."
 echo new > "$M/fast/new"
 check "a new mount" sh -c "'$cairn' umount '$M' && '$cairn' mount '$D' '$M'"
 check "takes an old directory" sh -c "cd '$M/three' && for n in \$(seq 50); do echo \$n > new\$n; done"
 mv "$M/three/file" "$M/three/renamed"
+check "a rename into a quota" mv "$M/three/new50" "$M/limited/moved"
 echo later > "$M/later"
 echo gone > "$M/gone"
 sync "$M/gone"
 rm "$M/gone"
 sync "$M"
 python3 "$lib/tree.py" "$M" > "$D/listing"
-"$cairn" umount "$M"
+check "a commit that stays in the journals" eval 'rewrite "$M/later" && "$cairn" umount "$M" && "$cairn" dev kill c{1..5}'
 check "all stops" cluster_down
 tar -C "$D" -cSf "$work/all.tar" key listing snapshot m{1,2,3}/data c{1..5}/data
 cluster_up
 check "a backup" "$cairn" meta backup "$work/backup"
 tar -C "$work" -rf "$work/all.tar" backup
-[ $failed_steps -eq 0 ] && xz -9e < "$work/all.tar" > "$top/tests/golden/releases/$version.tar.xz" && "$top/tests/lint/levels" --rewrite
+[ $failed_steps -eq 0 ] && xz -9 < "$work/all.tar" > "$top/tests/golden/releases/$version.tar.xz" && "$top/tests/lint/levels" --rewrite

@@ -60,6 +60,7 @@ for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.[4-7]
     rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
     check "$release: it starts" up_as_then
     check "$release: all files are as they were" is_as_listed
+    [[ $release = 0.[4-8].* ]] || check "$release: a journal was replayed" grep journal.replayed "$D"/c?/log
     check "$release: so are the clients" sh -c "'$cairn' client ls | grep 'web.*/export'"
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
     check "$release: all copies get in sync" wait_for 60 all_copies
@@ -68,7 +69,7 @@ for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.[4-7]
     check "$release: a copy works" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
     check "$release: packing is turned off" "$cairn" config set pack_after forever
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
-    [[ $release = 0.4.* ]] || check "$release: its cold chunks are counted, and wait" wait_for 30 eval '"$cairn" status | grep "cold chunks of release 0.8 left to convert; paused"'
+    [[ $release != 0.[5-8].* ]] || check "$release: its cold chunks are counted, and wait" wait_for 30 eval '"$cairn" status | grep "cold chunks of release 0.8 left to convert; paused"'
     check "$release: and on again" "$cairn" config set pack_after 24h
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
     check "$release: as it was, but for the time of the root" eval 'python3 "$lib/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
