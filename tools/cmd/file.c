@@ -254,7 +254,8 @@ static int stat_one(void *is_json, struct blocking_client *b, const char *path)
 
 static int run_stat(const struct arguments *a)
 {
-    return places_each(a, 0, stat_one, &(bool){a->is_json});
+    bool is_json = a->is_json;
+    return places_each(a, 0, stat_one, &is_json);
 }
 
 const struct command command_stat = {

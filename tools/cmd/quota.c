@@ -372,12 +372,11 @@ static json_t *directories_json(const struct limits *limits)
 
 static void print_space(const struct limits *limits)
 {
-    if (limits->space != 0)
+    struct quota_amount used = {.bytes = limits->space_used}, limit = {.bytes = limits->space};
+    if (limit.bytes != 0)
         (void)printf(
             "\nThis export uses %s of %s (%u%%), including replicas, trash and snapshots.\n",
-            fmt_bytes(limits->space_used), fmt_bytes(limits->space),
-            quota_percent((struct quota_amount){.bytes = limits->space_used},
-                          (struct quota_amount){.bytes = limits->space}));
+            fmt_bytes(used.bytes), fmt_bytes(limit.bytes), quota_percent(used, limit));
 }
 
 /* The directories, the users and the groups if any are shown, and the export's space. */

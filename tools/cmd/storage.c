@@ -135,7 +135,7 @@ static void warn_of_sharing(struct blocking_client *b, const char *path,
  * Returns 0 or an error. */
 static int fetch_free_space(struct blocking_client *b, uint8_t layout, uint64_t *ret_bytes)
 {
-    struct msg_meta_statfs_r r;
+    struct msg_meta_statfs_r r = {};
     struct err_text why = {""};
     size_t index = layout_index(layout);
     int status = ASK(b, &r, &why, meta_statfs, .inode = 0);

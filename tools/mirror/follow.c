@@ -70,7 +70,7 @@ struct following {
 static int add_receiver(struct following *f)
 {
     struct client_cluster own;
-    struct msg_client_add_r r;
+    struct msg_client_add_r r = {};
     int status = ASK(f->own->admin, &r, &f->why, client_add, .client = key_client_make(),
                      .name = slice_str(RECEIVER_NAME), .rights = RIGHTS_OF_RECEIVER);
     if (status == 0 && r.rights != RIGHTS_OF_RECEIVER)
