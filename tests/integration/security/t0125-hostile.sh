@@ -40,7 +40,9 @@ check "the logs are not flooded" test "$(cat "$D"/[cm]?/log | grep -c ' warn \| 
 for name in tenant neighbour squashed reader; do "$cairn" client rm $name --yes > /dev/null; done
 check "its export can be removed" "$cairn" rm -r cairn:/tenant
 check "and purged" purge_trash
-check "health is OK" wait_for 60 "$cairn" health
+# A writer that calls itself reverted is believed, and that warning lasts a day.
+is_otherwise_healthy() { "$cairn" health > "$work/health"; [ $? -le 1 ] && ! sed 1d "$work/health" | grep -v '^CLIENT_REVERTED '; }
+check "health has no other complaint" wait_for 60 is_otherwise_healthy
 check "all shards have their copies" all_copies
 check "fsck is clean" "$cairn" fsck
 "$cairn" umount "$work/honest" > /dev/null
