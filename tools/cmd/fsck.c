@@ -60,7 +60,7 @@ static void print_report(const struct msg_fsck_r *r)
                      r->is_broken_off ? ", then stopped (--findings)" : "");
 }
 
-/* Has the leader check the metadata. If it has lost its leadership meanwhile, the next one is
+/* Has the leader check the metadata. If it fails or loses its leadership meanwhile, the next one is
  * asked. */
 static struct msg_fsck_r ask_leader(const struct arguments *a, unsigned findings_max,
                                     unsigned wait_s)
@@ -81,7 +81,7 @@ static struct msg_fsck_r ask_leader(const struct arguments *a, unsigned findings
             die(EXIT_NO_LEADER,
                 "m%u did not finish the check within %u s\n  try again with a larger --timeout",
                 leader->node, wait_s);
-        if (status != -ERR_NOT_LEADER || tries == ELECTION_TRIES)
+        if (err_retry(status) != RETRY_ELSEWHERE || tries == ELECTION_TRIES)
             die_of(status, "m%u could not check the metadata (%s)", leader->node, why.text);
         (void)sleep(1);
     }

@@ -287,6 +287,19 @@ static void check_history(const char *cluster)
     scratch_release_to(mark); /* the download may take long */
 }
 
+/* If the leader fails or loses its leadership meanwhile, the backup begins again with the next. */
+static int save_from_any_leader(const struct arguments *a, struct backup *b, struct err_text *why)
+{
+    for (unsigned tries = 1;; tries++) {
+        int status = save(b, why);
+        if (status == 0 || err_retry(status) != RETRY_ELSEWHERE || tries == ELECTION_TRIES)
+            return status;
+        (void)sleep(1);
+        b->leader = command_members_with_leader(a)->leader;
+        check_history(command_cluster(a));
+    }
+}
+
 static int run_meta_backup(const struct arguments *a)
 {
     struct err_text why = {""};
@@ -302,7 +315,7 @@ static int run_meta_backup(const struct arguments *a)
 
     struct backup b = {.dir = a->words[0], .leader = all->leader};
     die_if_no_backup(open_dir(&b, &why), &why);
-    die_if_no_backup(save(&b, &why), &why);
+    die_if_no_backup(save_from_any_leader(a, &b, &why), &why);
     (void)printf("%s/%s  %s\n", b.dir, b.name, fmt_bytes(b.checkpoint.bytes));
     record_and_prune(&b, cluster, keep);
     (void)close(b.dir_fd);

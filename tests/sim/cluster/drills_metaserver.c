@@ -433,6 +433,30 @@ static void two_retirements_at_once(void)
     EXPECT(strstr(run_on(site.admin, MINUTE, "cairn status").text, " 3/3 up"));
 }
 
+static uint64_t cut_after_us;
+
+static void cut_soon(void *server)
+{
+    world_sleep_us(cut_after_us);
+    machine_cut_power(server);
+}
+
+/* These commands talk to the leader alone. It loses power at each moment of their work. */
+static void commands_follow_the_leader(void)
+{
+    for (cut_after_us = 0; cut_after_us < 30000; cut_after_us += 1500)
+        for (unsigned i = 0; i < 2; i++) {
+            make_leader(site.servers[2]);
+            world_spawn(cut_soon, site.servers[2]);
+            EXPECT(CAIRN("%s", i ? "fsck" : "meta backup /var/lib/cairn/backups") == EXIT_GOOD);
+            world_sleep_us(SECOND);
+            machine_return_power(site.servers[2]);
+            daemon_start(metaserver(2));
+            daemon_start(chunkserver(2));
+            world_sleep_us(10 * SECOND);
+        }
+}
+
 #define ON_ONE(name)   DRILL(name, 1, 1, 1, .segment_bytes = SEGMENT_BYTES)
 #define ON_THREE(name) DRILL(name, 3, 1, 1, .segment_bytes = SEGMENT_BYTES, .metaservers = 3)
 
@@ -452,6 +476,7 @@ const struct drill metaserver_drills[] = {
     ON_THREE(meta_install_after_wipe),
     ON_THREE(meta_install_and_lose_the_others),
     ON_THREE(install_at_the_limit_of_threads),
+    ON_THREE(commands_follow_the_leader),
     DRILL(two_retirements_at_once, 5, 1, 1, .metaservers = 3),
     {NULL, NULL, {0}},
 };
