@@ -137,12 +137,12 @@ static void revert_chunkserver(bool has_new_leader)
     world_sleep_us(20 * SECOND);
     process_save(p);
     world_sleep_us(has_new_leader ? 7 * SECOND : 2 * SECOND);
-    if (has_new_leader) {
+    if (has_new_leader)
         daemon_kill(metaserver(0));
-        daemon_start(metaserver(0));
-    }
     process_revert(p);
     await_line(chunkserver(1), " register.done ");
+    if (has_new_leader) /* not before: its file has the progress only up to the last write */
+        daemon_start(metaserver(0));
     world_sleep_us(200 * MS);
     daemon_kill(chunkserver(1));
     daemon_start(chunkserver(1));
