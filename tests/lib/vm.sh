@@ -82,10 +82,13 @@ devices=(-nic none)
 for disk in "$run/disk" ${VM_DISKS:-}; do devices+=(-drive "file=$disk,format=raw,if=virtio,cache=unsafe"); done
 rm -f "$share/vm.status"
 : > "$share/vm.output"
+# The kernel reads the host's TSC. On a busy host it measures that rate wrongly, and its clock can run three times too fast.
+# On x86, a BogoMIPS is 500 kHz of the TSC.
+tsc_rate=$(awk '$1 == "bogomips" { printf "tsc_early_khz=%d", $3 * 500; exit }' /proc/cpuinfo)
 # Westmere has CRC32C and AES, but no AVX, which is slow to emulate.
 qemu-system-x86_64 -accel tcg -cpu Westmere -smp "${VM_CPUS:-1}" -m "${VM_MEMORY:-1024}" -nodefaults -display none -no-reboot \
     -kernel "$kernel/boot/vmlinuz-$version" -initrd "$run/initrd" -serial "file:$share/console.log" "${devices[@]}" \
-    -append "console=ttyS0 loglevel=5 panic=-1 mitigations=off init_on_alloc=0 cryptomgr.notests no_timer_check tsc=reliable net.ifnames=0" \
+    -append "console=ttyS0 loglevel=5 panic=-1 mitigations=off init_on_alloc=0 cryptomgr.notests no_timer_check tsc=reliable $tsc_rate net.ifnames=0" \
     -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
     -virtfs "local,path=$share,mount_tag=share,security_model=none,multidevs=remap" < /dev/null &
 qemu=$!
