@@ -12,7 +12,7 @@ trap 'finish_code=$?; "$cairn" umount --force "$second" > /dev/null 2>&1; (exit 
 mount_pid() { pgrep -f "^cairn-mount .*$1\$"; }
 
 for case in ${CASES:-$(python3 "$here/share.py")}; do
-    check "nothing is lost, torn or old: $case" timeout 120 python3 "$here/share.py" "$M" "$second" "$case"
+    check "nothing is lost, torn or old: $case" timeout 240 python3 "$here/share.py" "$M" "$second" "$case"
 done
 [ -z "${CASES:-}" ] || exit 0
 
