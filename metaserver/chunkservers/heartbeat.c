@@ -161,17 +161,17 @@ static uint64_t permits_from(const struct metaserver *m)
 }
 
 /* True if the process was reverted (H8). A heartbeat is *behind* if it counts fewer leases or
- * written bytes than an earlier one. It may merely be late. But it gets no lease, so its sender
- * registers again. No late heartbeat follows that registration, so the next one decides. */
-static bool is_proven_reverted(struct target_report *h, bool is_behind)
+ * written bytes than an earlier one. It may merely be late, or a duplicate, so the order of arrival
+ * proves nothing. But one that has seen an entry after behind_index was sent after all that have
+ * counted. Such an entry comes soon: without a lease, the sender registers again. */
+static bool is_proven_reverted(const struct metaserver *m, struct target_report *h,
+                               const struct msg_heartbeat *ask, bool is_behind)
 {
     if (!is_behind)
-        h->behind_ms = 0;
-    else if (h->behind_ms == 0)
-        h->behind_ms = loop_now_ms();
-    else
-        return h->up_since_ms >= h->behind_ms;
-    return false;
+        h->behind_index = 0;
+    else if (h->behind_index == 0)
+        h->behind_index = meta_applied(m);
+    return is_behind && ask->index_seen > h->behind_index;
 }
 
 /* The disk of a reverted process may lack synced writes, although its label is as the log knows it.
@@ -237,7 +237,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
         (ask.address.size == 0 || slice_equal(ask.address, slice_str(target->address)))) {
         struct target_report *h = targets_report_to_fill(m, ask.target);
         bool is_behind = last_figures_are_ahead(m, target, &ask);
-        if (is_proven_reverted(h, is_behind) && target->state == TARGET_UP) {
+        if (is_proven_reverted(m, h, &ask, is_behind) && target->state == TARGET_UP) {
             refuse_reverted(m, target, ask.flushed_index, take_request);
             return;
         }

@@ -59,7 +59,7 @@ struct target_report {
     uint64_t beat_count, rival_since_count; /* of heartbeats with a lease: now, and at that time */
     char copy_address[TARGET_TEXT_MAX]; /* of one that was found to have a copy, and its last try */
     uint64_t copy_ms;
-    uint64_t behind_ms; /* since when its heartbeats are behind earlier ones; 0 = they are not */
+    uint64_t behind_index; /* since which entry its heartbeats are behind; 0 = they are not */
     /* For returns.h. */
     uint64_t flushed_index; /* of its label */
     uint64_t

@@ -10,7 +10,8 @@ struct test_target {
     uint32_t id;
     uint64_t gib, used; /* of a large disk; 0 = a small one */
     uint64_t incarnation, batch_done, clean_index, write_bytes;
-    const char *device; /* NULL = it tells no place */
+    uint64_t index_seen, index_told; /* for its next heartbeat; from the last reply */
+    const char *device;              /* NULL = it tells no place */
 };
 static struct test_target a, b;
 static struct client_session user;
@@ -49,13 +50,14 @@ static int beat(struct test_target *t, uint64_t incarnation, bool is_deleting,
                        .chunk_bytes = 20,
                        .write_bytes = t->write_bytes,
                        .stray_bytes = 10},
-           .clean_index = t->clean_index, .index_seen = t->clean_index,
+           .clean_index = t->clean_index, .index_seen = t->index_seen,
            .deleted_batch = t->batch_done, .directory = slice_str(t->device ? "/mnt/d1/cairn" : ""),
            .device = slice_str(t->device ? t->device : ""));
     struct answer *answer = ask_as_chunkserver(MSG_heartbeat, &body);
     if (answer->status != 0)
         return answer->status;
     CU_ASSERT_EQUAL_FATAL(DECODE(heartbeat_r, answer, &r), 0);
+    t->index_told = r.index;
     if (ret_deletes)
         *ret_deletes = r.deletes.count;
     if (is_deleting)
@@ -106,9 +108,9 @@ static void leases(void)
 static void clean_index_is_the_least(void)
 {
     CU_ASSERT_EQUAL(enroll(&b, "b", b.incarnation), 0);
-    a.clean_index = 3, b.clean_index = 2;
+    a.clean_index = a.index_seen = 3, b.clean_index = b.index_seen = 2;
     beat_for(2500, true, true);
-    a.clean_index = b.clean_index = 0;
+    a.clean_index = a.index_seen = b.clean_index = b.index_seen = 0;
     pause_ms(LEASE_MS + 5000);
     session_begin(&user);
     CU_ASSERT(session_alive(&user, false, NULL, 0, NULL) == 0 && user.clean_index == 2);
@@ -492,16 +494,19 @@ static void changed_address_makes_no_copy(void)
     }
 }
 
-/* H8: a process that has written less than before must restart. A late heartbeat proves nothing. */
+/* H8: a process that has written less than before must restart. A late heartbeat proves nothing,
+ * even if it arrives after a registration. */
 static void reverted_process_restarts(void)
 {
     for (unsigned is_reverted = 0; is_reverted < 2; is_reverted++) {
         a.write_bytes = 2000;
         beat_for(300, true, true);
         a.write_bytes = 1000;
-        CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
+        a.index_seen = a.index_told;
         CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
         CU_ASSERT_EQUAL(enroll_at(&a, "a", "127.0.0.1:2", a.incarnation), 0);
+        CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
+        a.index_seen = a.index_told;
         a.write_bytes = is_reverted ? 1000 : 2000;
         if (is_reverted) /* the log first gets a higher index than the disk has */
             CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), -ERR_BUSY);
@@ -509,7 +514,7 @@ static void reverted_process_restarts(void)
         CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL),
                         is_reverted ? -ERR_OTHER_HISTORY : LEASE_MS);
     }
-    a.write_bytes = 0;
+    a.write_bytes = a.index_seen = 0;
     CU_ASSERT_EQUAL(enroll_at(&a, "a", "127.0.0.1:2", a.incarnation + 1), 0);
     CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), LEASE_MS);
 }
