@@ -452,14 +452,23 @@ static enum cold_state judge(const struct trial *t)
     return v->moves && state == COLD_ENCODED ? COLD_DUE : state;
 }
 
+/* True if the chunk is less durable than its file asks. What a layout asks for counts even if the
+ * cluster has too few disks to give it. */
+static bool falls_short(const struct trial *t)
+{
+    uint8_t has = present_layout(t->v), asks = wanted_layout(t->v);
+    return layout_copies(has) - layout_needed(has) < layout_copies(asks) - layout_needed(asks) ||
+           is_less_safe(t, has, asks);
+}
+
 /* True if health should report the chunk: it has been due for more than a day, or it is shared and
- * less durable than its file wants. */
+ * falls short. */
 static bool is_overdue(const struct trial *t)
 {
     const struct verdict *v = t->v;
     int64_t since_ns = t->c->now_ns - DAY_NS;
     if (v->state == COLD_SHARED)
-        return is_less_safe(t, present_layout(v), wanted_layout(v));
+        return falls_short(t);
     return v->state == COLD_DUE && v->rule.set_ns < since_ns && t->file->ctime_ns < since_ns &&
            (is_cold(t) || due_ns(t) < since_ns);
 }
