@@ -112,6 +112,26 @@ static void clone_of_unsynced_writes(void)
     sample_check(&clone);
 }
 
+/* ---- D33 ---- */
+
+/* The leader needs several steps to read so many tails. All become durable without a sync. */
+static void many_tails(void)
+{
+    enum { CHUNKS = 2500 };
+    struct sample s = sample_create("f", 1);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    for (uint64_t i = 1; i <= CHUNKS; i++)
+        EXPECT(mount_call(site.clients[0], CALL(write, .handle = handle, .offset = i * CHUNK_SIZE,
+                                                .size = 1, .data = s.data)) == 0);
+    sample_close(handle);
+    world_sleep_us(MINUTE);
+    cut_all_power();
+    world_sleep_us(10 * SECOND); /* for a cut */
+    struct call *look = CALL(getattr, .inode = s.inode);
+    EXPECT(mount_call(site.clients[1], look) == 0 &&
+           look->attr.size == (uint64_t)CHUNKS * CHUNK_SIZE + 1);
+}
+
 /* ---- E6, E7 ---- */
 
 /* Each row may lose m blocks. One that loses more gives an error, and takes no other row along. */
@@ -582,6 +602,7 @@ const struct drill loss_drills[] = {
     DRILL(cow_beside_commit, 3, 2, 2),
     DRILL(fsync_after_cooling, 3, 2, 2),
     DRILL(clone_of_unsynced_writes, 3, 2, 2),
+    DRILL(many_tails, 2, 1, 2),
     DRILL(rot_in_all_parts, 3, 2, 2),
     DRILL(rot_in_zeros, 3, 2, 2),
     DRILL(strays_heal_dead_disks, 4, 2, 2),

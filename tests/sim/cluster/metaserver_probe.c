@@ -1,7 +1,9 @@
 /* In the image of the metaserver: shows each applied entry to watch.c, and asserts the leader's
  * invariants at each tick. It shows each rewrite to rewrites.c, and gives a drill's log its small
  * segments. */
+#include "common/base/check.h"
 #include "metaserver/chunkservers/chunkservers.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/servers/job.h"
@@ -64,6 +66,21 @@ static void set_counters(struct fs_state *s, const struct probe_counters *c)
     s->history.prefixes = c->prefix;
 }
 
+/* D33: the clean index passes no tail that still waits. One that is lost waits only for its cut. */
+static void check_tails(struct metaserver *m)
+{
+    static uint64_t checked;
+    if (checked == m->unflushed.clean_index)
+        return;
+    checked = m->unflushed.clean_index;
+    struct fs_unflushed y;
+    for (struct rec_unflushed_ref at = {0}; fs_next_unflushed(meta_view(m), &at, &y) == 0;
+         at = y.ref) {
+        const struct shard *s = shard_table_shard(fs_shard_table(m->fs), y.layout, y.shard);
+        CHECK(y.ref.index > checked || !s || unflushed_is_lost(&y, s));
+    }
+}
+
 void __wrap_chunkservers_tick(struct metaserver *m)
 {
     if (probe_wants_rows())
@@ -73,6 +90,7 @@ void __wrap_chunkservers_tick(struct metaserver *m)
     sessions_assert(m);
     layout_job_assert(m);
     __real_chunkservers_tick(m);
+    check_tails(m);
 }
 
 int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,
