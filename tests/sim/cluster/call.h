@@ -26,7 +26,7 @@
     X(open)      /* inode, flags; gives handle */                                               \
     X(release)   /* handle */                                                                   \
     X(read)      /* handle, offset, size, data; gives size */                                   \
-    X(write)     /* handle, offset, size, data */                                               \
+    X(write)     /* handle, offset, size, data; flags 1: from a mapping */                      \
     X(append)    /* handle, size, data; gives append */                                         \
     X(truncate)  /* handle, offset */                                                           \
     X(allocate)  /* handle, offset, size, flags: a client_fallocate_mode */                     \

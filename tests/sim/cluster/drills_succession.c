@@ -130,6 +130,16 @@ static void a_crash_reports_its_losses(void)
     handle = inherit(clean_number);
     EXPECT(sample_sync(handle) == 0 && sample_read(&clean, handle, 0, FILE_BYTES) == 0);
     AWAIT(!is_locked_for_others(&dirty));
+
+    /* A mapping may write after the last close, so the directory must report its loss. */
+    handle = sample_open(&clean, OPEN_READ | OPEN_WRITE);
+    (void)keep(handle);
+    sample_store(&clean, 0, BLOCK_SIZE);
+    EXPECT(call_first(CALL(sync, .inode = ROOT_INODE)) == 0);
+    EXPECT(call_first(CALL(write, .handle = handle, .size = BLOCK_SIZE, .data = clean.data,
+                           .flags = 1)) == 0);
+    crash();
+    EXPECT(call_first(CALL(sync, .inode = ROOT_INODE)) == -ERR_IO);
     expect_sound();
 }
 

@@ -210,7 +210,8 @@ static void start_on_file(struct call *call, const struct client_caller *who)
     case CALL_read:
         return client_read_direct(h, call->offset, call->size, on_read, call);
     case CALL_write:
-        return client_write_direct(h, call->offset, block_of(call), 0, call->size, on_done, call);
+        return (call->flags ? client_write_back : client_write_direct)(
+            h, call->offset, block_of(call), 0, call->size, on_done, call);
     case CALL_append:
         call->append.is_direct = true;
         return client_append(h, &call->append, block_of(call), 0, call->size, on_done, call);

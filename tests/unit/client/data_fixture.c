@@ -85,6 +85,12 @@ void data_be_mount(void)
     client_on_inval(df.client, on_inval, df.client);
 }
 
+void data_silence_targets(bool are_silent)
+{
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = are_silent ? 100000 : 0;
+}
+
 void data_recall_all(void)
 {
     (void)attr_cache_recall_all(&df.client->cache, 0);

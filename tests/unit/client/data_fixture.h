@@ -31,6 +31,8 @@ void data_setup_with(uint64_t write_buffer_bytes, unsigned deadline_ms);
 /* Runs the loop until nothing is pending, at most 40 s; the last status. */
 int data_wait(void);
 void data_sleep_ms(unsigned ms);
+/* Whether all targets give no answer. */
+void data_silence_targets(bool are_silent);
 /* The leader has asked all back that it leased. */
 void data_recall_all(void);
 /* The client takes delegations, under a kernel without pages. Before the first open. */

@@ -313,10 +313,16 @@ static void lose_growth(void)
     fake_cluster_power_cut(df.cluster, true);
 }
 
-/* D36: a log, whose loss is found by an fsync, by the next write or read, or by a recall. */
+/* D36: a log, whose loss is found by an fsync, by the next write or read, or by a recall. A read
+ * that only touches the lost growth has lost nothing. */
 static void forgotten_growth_is_taken_back(void)
 {
     lose_growth();
+    client_heard_table(df.client, df.cluster->table.version);
+    data_sleep_ms(50);
+    const struct file_data *fd = df.handle->file->data;
+    CU_ASSERT(unflushed_is_lost(fd, 8192, 8193) && unflushed_is_lost(fd, 8691, 8692));
+    CU_ASSERT(!unflushed_is_lost(fd, 0, 8192) && !unflushed_is_lost(fd, 8692, 8693));
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     expect_whole(8192);
 }
@@ -388,13 +394,11 @@ static void late_sync_commits_nothing(void)
     data_teardown();
     data_setup_with(0, 1500);
     lose_growth();
-    for (unsigned i = 0; i < FAKE_TARGETS; i++)
-        df.cluster->target[i].fail_count = 100000; /* no answer */
+    data_silence_targets(true);
     df.cluster->is_silent = true;
     df.client->cache.until_ms = 0;
     CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
-    for (unsigned i = 0; i < FAKE_TARGETS; i++)
-        df.cluster->target[i].fail_count = 0;
+    data_silence_targets(false);
     df.cluster->is_silent = false;
     CU_ASSERT_EQUAL(data_flush(), -ERR_FORGOTTEN);
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
@@ -407,11 +411,9 @@ static void late_sync_leaves_the_leader_alone(void)
     data_teardown();
     data_setup_with(0, 1500);
     lose_growth();
-    for (unsigned i = 0; i < FAKE_TARGETS; i++)
-        df.cluster->target[i].fail_count = 100000; /* no answer */
+    data_silence_targets(true);
     CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
-    for (unsigned i = 0; i < FAKE_TARGETS; i++)
-        df.cluster->target[i].fail_count = 0;
+    data_silence_targets(false);
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     expect_whole(8192);
 }
@@ -555,13 +557,11 @@ static void recall_outlasts_no_session(void)
     data_be_mount();
     data_create("a");
     write_uncommitted(0, 500);
-    for (unsigned i = 0; i < FAKE_TARGETS; i++)
-        df.cluster->target[i].fail_count = 100000; /* no answer */
+    data_silence_targets(true);
     uint64_t start_ms = loop_now_ms();
     recall_and_wait();
     CU_ASSERT(loop_now_ms() - start_ms < 25000);
-    for (unsigned i = 0; i < FAKE_TARGETS; i++)
-        df.cluster->target[i].fail_count = 0;
+    data_silence_targets(false);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     expect_whole(500);
 }
