@@ -326,6 +326,7 @@ enum likeness differences_check(struct co *co, const struct scrubbed_piece *piec
     struct difference at = {piece->id, piece->layout, piece->offset, piece->version, 0};
     struct hashes own = {piece->version, piece->chunk_length, .pieces = {piece->hash}};
     struct msg_chunk_hashes ask = ask_for(&at);
+    CHECK(layout_is_valid(piece->layout) && layout_copies(piece->layout) > 1);
     await_resync(co, piece);
     struct chain_view chain = chain_of(co->dt, at.layout, &at.id);
     if (!is_comparer(co->dt, &chain, piece->shard))

@@ -1,12 +1,14 @@
 /* Every operation of a target, its label, and its figures. */
 #include "tests/unit/chunkserver/store/suites.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "chunkserver/store/store_private.h"
 #include "common/base/wall.h"
 #include "tests/unit/chunkserver/store/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
@@ -539,6 +541,35 @@ static void new_chunks_are_known_as_new(void)
     }
 }
 
+/* A crash may follow at once, and a directory with an unreadable label is refused. */
+static void new_label_is_readable(void)
+{
+    struct label made = {.target = uuid_make()}, read;
+    char path[400];
+    int fd;
+    (void)snprintf(path, sizeof path, "%s/new", f.path);
+    CU_ASSERT_EQUAL(mkdir(path, 0700), 0);
+    int root = open(path, O_RDONLY | O_DIRECTORY);
+    CU_ASSERT_EQUAL_FATAL(label_create(root, &made, &fd), 0);
+    CU_ASSERT(label_read(fd, &read, &f.why) == 0 &&
+              memcmp(&read.target, &made.target, sizeof made.target) == 0);
+    CU_ASSERT(close(fd) == 0 && unlinkat(root, "label", 0) == 0);
+    CU_ASSERT(close(root) == 0 && rmdir(path) == 0);
+}
+
+/* Old memory may be another client's data, and a later format may use the unused bytes. */
+static void journal_entry_has_no_old_memory(void)
+{
+    struct journal_shape shape = {.area_pages = JOURNAL_AREA_PAGES_MIN};
+    struct journal_descriptor d = {.kind = JOURNAL_VOID, .number = 1, .page = 1};
+    uint8_t pages[2][JOURNAL_PAGE];
+    for (int i = 0; i < 2; i++) {
+        memset(pages[i], i + 1, JOURNAL_PAGE);
+        journal_pack(&shape, &d, pages[i]);
+    }
+    CU_ASSERT(memcmp(pages[0], pages[1], JOURNAL_PAGE) == 0);
+}
+
 #define TESTS(T)                            \
     T(small_file_round_trip)                \
     T(given_crcs_are_checked_and_stored)    \
@@ -555,6 +586,8 @@ static void new_chunks_are_known_as_new(void)
     T(refuses_what_is_not_its_target)       \
     T(older_label_is_another_process)       \
     T(label_survives_one_bad_copy)          \
+    T(new_label_is_readable)                \
+    T(journal_entry_has_no_old_memory)      \
     T(more_chunks_than_the_cache)           \
     T(stream_is_written_out_early)          \
     T(new_chunks_are_known_as_new)          \
