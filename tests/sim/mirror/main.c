@@ -1,5 +1,6 @@
 /* sim-mirror: two clusters in the world, one the standby of the other (docs/internals/testing.md).
- * Each seed is a forked process, which plays one scene: SCENE=name, or else the storm. */
+ * Each seed is a forked process, which plays one scene: SCENE=name, or else the storm.
+ * --scenes prints their names. */
 #include "config.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -47,15 +48,27 @@ static bool play_in_child(void)
     return status == 0;
 }
 
-int main(void)
+static const struct scene *const lists[] = {scenes_of_files, scenes_of_failovers, scenes_of_trees};
+
+static void list_scenes(void)
 {
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
+        for (scene = lists[i]; scene->name; scene++)
+            (void)puts(scene->name);
+}
+
+int main(int argc, char **argv)
+{
+    if (argc == 2 && strcmp(argv[1], "--scenes") == 0) {
+        list_scenes();
+        return 0;
+    }
     const char *name = getenv("SCENE") ? getenv("SCENE") : "storm";
     uint64_t first = setting("SEED", 1, 0), count = setting("SEEDS", getenv("SEED") ? 1 : SEEDS, 1);
     unsigned played = 0, failures = 0;
     counts = mmap(NULL, sizeof *counts, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(counts != MAP_FAILED && setvbuf(stdout, NULL, _IOLBF, 0) == 0);
     world_on_failure(print_failure);
-    const struct scene *const lists[] = {scenes_of_files, scenes_of_failovers, scenes_of_trees};
     for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
         for (scene = lists[i]; scene->name; scene++)
             for (now.seed = first;

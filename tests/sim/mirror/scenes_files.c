@@ -375,6 +375,20 @@ static void link_out_of_the_tree(void)
     EXPECT(compare_bases() == DRIVER_GOOD);
 }
 
+/* One round removes two names of a file. */
+static void removed_links(void)
+{
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 99) == 0);
+    insist_at(now.primary, "mv cairn:/in/f99-0 cairn:/out/kept");
+    EXPECT(drive(now.primary, "link", 0, 0) == 0);
+    insist_at(now.primary, "mv cairn:/out/kept cairn:/in/second");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "rm cairn:/in/kept cairn:/in/second");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") == EXIT_GOOD);
+    EXPECT(compare_bases() == DRIVER_GOOD);
+}
+
 /* The leader gives up its search for the name of a directory after 16,384 names of the parent. This
  * name is among the last in their order. */
 static void large_parent(void)
@@ -487,10 +501,13 @@ static void restricted_later(void)
                   secret) == DRIVER_DIFFERS);
 }
 
-/* The source cannot report such a path, so no round would notice that the directory has moved. */
-static void long_path(void)
+/* The source cannot report a long path, so no round would notice that the directory has moved. */
+static void refused_paths(void)
 {
     found(1, 1, 4096 * MIB);
+    EXPECT(cairn_at(now.standby, MINUTE, "mirror follow --only /typo --adopt --yes") ==
+               EXIT_NOT_FOUND &&
+           strstr(said, "at the source: /typo"));
     insist_at(now.primary, "mkdir cairn:/in/%0251d", 0);
     EXPECT(cairn_at(now.standby, MINUTE, "mirror follow --only /in/%0251d --adopt --yes", 0) ==
            EXIT_USAGE);
@@ -510,11 +527,12 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"known_files", known_files},
                                         {"failing_tree", failing_tree},
                                         {"link_out_of_the_tree", link_out_of_the_tree},
+                                        {"removed_links", removed_links},
                                         {"large_parent", large_parent},
                                         {"half_written_file", half_written_file},
                                         {"dropped_in_round", dropped_in_round},
                                         {"damaged_after_failback", damaged_after_failback},
                                         {"replicas_before_failback", replicas_before_failback},
                                         {"restricted_later", restricted_later},
-                                        {"long_path", long_path},
+                                        {"refused_paths", refused_paths},
                                         {NULL, NULL}};

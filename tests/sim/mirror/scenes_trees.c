@@ -11,6 +11,8 @@ static void hidden_at_source(void)
     char path[TEXT_MAX];
     found(1, 1, 4096 * MIB);
     insist_at(now.standby, "mirror run --once");
+    find_newest(path);
+    EXPECT(user_reaches(now.standby, path)); /* nothing is hidden yet */
     insist_at(now.primary, "snapshot ls cairn:/in");
     const char *name = strstr(said, "mirror-");
     EXPECT(name != NULL);
