@@ -11,6 +11,7 @@
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/slow.h"
+#include "metaserver/targets/targets.h"
 
 #include "common/base/banned.h"
 
@@ -24,12 +25,28 @@ static void on_reports_done(struct metaserver *m, void *take_request, int status
         rpc_reply_error(take_request, status, NULL, NULL);
 }
 
+static bool is_behind(const struct metaserver *m, uint32_t target)
+{
+    const struct target_report *h = targets_report(m, target);
+    return h && h->behind_index != 0;
+}
+
+/* True if the report would let a process that may be reverted vouch for another copy (H8). Such a
+ * process registers, and needs no lease for a resync or as a witness. Its old bytes would then
+ * count as good at the other target, and would later "repair" its own disk. */
+static bool rests_on_reverted_copy(const struct metaserver *m, const struct rec_shard_report *r)
+{
+    if (r->kind == REPORT_COMPARED)
+        return is_behind(m, r->target);
+    return r->kind == REPORT_SYNCED && is_behind(m, r->reporter);
+}
+
 /* False if the report is of another epoch. A report that a member is silent also counts only after
  * the leader has probed both servers, because the reporter may be the slow one (B13). */
 static bool may_count(struct metaserver *m, const struct rec_shard_report *report)
 {
     const struct shard *s = shard_table_shard(fs_shard_table(m->fs), report->layout, report->shard);
-    return s && s->epoch == report->epoch &&
+    return s && s->epoch == report->epoch && !rests_on_reverted_copy(m, report) &&
            (report->kind != REPORT_SILENT || slow_may_accuse(m, report->reporter, report->target));
 }
 

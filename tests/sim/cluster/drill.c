@@ -452,7 +452,8 @@ static const struct drill *const tables[] = {
     path_drills,   zone_drills,       figure_drills,     cache_drills,
     owner_drills,  small_drills,      bundle_drills,     rewrite_drills,
     space_drills,  silence_drills,    reconnect_drills,  rollback_drills,
-    time_drills,   machine_drills,    mark_drills,       NULL};
+    time_drills,   machine_drills,    mark_drills,       revert_drills,
+    NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)

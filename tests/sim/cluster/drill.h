@@ -27,7 +27,7 @@ extern const struct drill cold_drills[], policy_drills[], loss_drills[], link_dr
     restore_drills[], history_drills[], path_drills[], zone_drills[], figure_drills[],
     cache_drills[], owner_drills[], small_drills[], bundle_drills[], rewrite_drills[],
     space_drills[], silence_drills[], rollback_drills[], time_drills[], machine_drills[],
-    mark_drills[], reconnect_drills[];
+    mark_drills[], reconnect_drills[], revert_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \

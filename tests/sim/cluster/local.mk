@@ -61,6 +61,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_reconnects.c \
     %D%/drills_replicas.c \
     %D%/drills_restore.c \
+    %D%/drills_reverts.c \
     %D%/drills_rewrites.c \
     %D%/drills_rights.c \
     %D%/drills_rollback.c \

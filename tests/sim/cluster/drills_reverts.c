@@ -1,0 +1,147 @@
+/* Drills in which a chunkserver is reverted with its memory and its disk, or only seems to be
+ * (H8). */
+#include "config.h"
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/batch.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+enum { FILE_BYTES = 3000, IMAGE_FILES_MAX = 32 };
+
+/* ---- snapshots of a virtual machine ---- */
+
+/* Its files are put back in place, under the running process. So the drill must neither make nor
+ * remove one meanwhile. */
+static struct image {
+    unsigned server, count;
+    struct image_file {
+        char path[TEXT_SIZE];
+        uint8_t *data;
+        size_t size;
+    } files[IMAGE_FILES_MAX];
+} images[2];
+
+static void save_file(void *arg, const char *path)
+{
+    struct image *image = arg;
+    struct host *host = site.servers[image->server]->host;
+    EXPECT(image->count < IMAGE_FILES_MAX);
+    struct image_file *f = &image->files[image->count++];
+    (void)snprintf(f->path, sizeof f->path, "%s", path);
+    f->size = (size_t)files_size(host, path);
+    f->data = xcalloc(f->size + 1, 1);
+    (void)files_read(host, path, 0, f->data, f->size);
+}
+
+static void save(unsigned server)
+{
+    images[server] = (struct image){.server = server};
+    files_walk(site.servers[server]->host, TARGET_DIRECTORY, save_file, &images[server]);
+    process_save(chunkserver(server)->process);
+}
+
+static void halt(unsigned server)
+{
+    process_signal(chunkserver(server)->process, SIGSTOP);
+}
+
+/* The world cannot stop the workers of a reverted process. So this restarts it just before the
+ * leader would, which is one heartbeat after its registration. */
+static void revert(unsigned server)
+{
+    struct image *image = &images[server];
+    struct daemon *d = chunkserver(server);
+    for (struct image_file *f = image->files; f < image->files + image->count; f++) {
+        files_overwrite(d->machine->host, f->path, 0, slice_of(f->data, f->size));
+        free(f->data);
+    }
+    process_revert(d->process);
+    process_signal(d->process, SIGCONT);
+    await_line(d, " register.done ");
+    world_sleep_us(450 * MS);
+    daemon_kill(d);
+    daemon_start(d);
+}
+
+/* ---- real reverts ---- */
+
+/* The next checkpoint is 50 s away. */
+static struct sample prepare(void)
+{
+    struct sample s = sample_create("d/file", FILE_BYTES);
+    sample_store(&s, 0, FILE_BYTES);
+    world_sleep_us(2 * MINUTE + 10 * SECOND);
+    sample_store(&s, 0, FILE_BYTES);
+    world_sleep_us(10 * SECOND);
+    return s;
+}
+
+static void write_what_is_lost(struct sample *s)
+{
+    sample_store(s, 0, FILE_BYTES);
+    world_sleep_us(3 * SECOND);
+}
+
+/* No disk has the last synced write. A read must not return the bytes from before it. */
+static void expect_refusal(const struct sample *s)
+{
+    world_sleep_us(20 * SECOND);
+    world_note("%s", run_on(site.admin, MINUTE, "cairn health").text);
+    if (!health_says("is unavailable"))
+        sample_check(s);
+    EXPECT(health_says("WENT_BACK") && health_says("--data-loss"));
+}
+
+static void revert_last_replica(bool is_other_up)
+{
+    struct sample s = prepare();
+    chunkservers_stop(0, 1);
+    world_sleep_us(2 * SECOND);
+    save(1);
+    write_what_is_lost(&s);
+    halt(1);
+    world_sleep_us(6 * SECOND);
+    if (is_other_up)
+        chunkservers_start(0, 1);
+    world_sleep_us(2 * SECOND);
+    revert(1);
+    world_sleep_us(2 * SECOND);
+    chunkservers_start(0, 1);
+    expect_refusal(&s);
+}
+
+static void a_reverted_disk_waits_alone(void)
+{
+    revert_last_replica(false);
+}
+
+static void a_reverted_disk_fills_no_replica(void)
+{
+    revert_last_replica(true);
+}
+
+/* Both machines are put back to their snapshots, one after the other. */
+static void a_reverted_disk_vouches_for_no_other(void)
+{
+    struct sample s = prepare();
+    save(0), save(1);
+    write_what_is_lost(&s);
+    halt(0), halt(1);
+    world_sleep_us(6 * SECOND);
+    revert(0);
+    world_sleep_us(2 * SECOND);
+    revert(1);
+    expect_refusal(&s);
+}
+
+const struct drill revert_drills[] = {
+    DRILL(a_reverted_disk_waits_alone, 2, 1, 2),
+    DRILL(a_reverted_disk_fills_no_replica, 2, 1, 2),
+    DRILL(a_reverted_disk_vouches_for_no_other, 2, 1, 2),
+    {NULL, NULL, {0}},
+};
