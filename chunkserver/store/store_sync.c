@@ -325,8 +325,10 @@ int store_checkpoint(struct store *s)
     s->label.generation_clean = old;
     s->label.index_good = index_good;
     s->label.index_commit = commit;
-    if (heard != 0)
+    if (heard != 0) {
         s->label.flushed_index = heard;
+        atomic_store(&s->is_label_stale, false);
+    }
     int error = label_write(s->label_fd, &s->label);
     if (error == 0)
         atomic_store(&s->flushed_index, s->label.flushed_index);
@@ -460,9 +462,13 @@ static int flush_due(struct store *s, uint64_t now_ms)
     return status;
 }
 
-/* Entries of the journal are retired even on an idle disk, so that their rot does not matter. */
+/* Entries of the journal are retired even on an idle disk, so that their rot does not matter.
+ * After an unclean stop the label must come to cover the last writes of that process, because the
+ * leader forgets its counts of leases and bytes (H8). */
 static bool is_checkpoint_due(struct store *s, uint64_t now_ms)
 {
+    if (atomic_load(&s->is_label_stale) && atomic_load(&s->heard_index) != 0)
+        return true;
     unsigned used = atomic_load(&s->intents.used);
     bool has_work = used > 0 || changes_count(s) > 0 || journal_has_entries(s);
     return used >= INTENT_CHECKPOINT_COUNT || store_is_sync_urgent(s) ||

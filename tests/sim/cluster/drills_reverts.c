@@ -139,9 +139,47 @@ static void a_reverted_disk_vouches_for_no_other(void)
     expect_refusal(&s);
 }
 
+/* The snapshot is from before the last start. A reverted process would reopen its disk with the
+ * clock of the snapshot, which the world cannot do. So a new process has that disk and that clock.
+ */
+static void revert_across_a_start(void (*end)(unsigned first, unsigned end))
+{
+    struct host *host = site.servers[1]->host;
+    struct sample s = prepare();
+    chunkservers_stop(0, 1);
+    world_sleep_us(2 * SECOND);
+    directory_save(1, TARGET_DIRECTORY);
+    uint64_t saved_us = world_now_us();
+    for (unsigned i = 0; i < 10; i++)
+        write_what_is_lost(&s);
+    end(1, 2);
+    chunkservers_start(1, 2);
+    world_sleep_us(10 * MINUTE);
+    chunkservers_kill(1, 2);
+    directory_put_back(1, TARGET_DIRECTORY);
+    host->wall_offset_us -= (int64_t)(world_now_us() - saved_us);
+    chunkservers_start(1, 2);
+    await_line(chunkserver(1), " register.behind ");
+    host->wall_offset_us = 0;
+    chunkservers_start(0, 1);
+    expect_refusal(&s);
+}
+
+static void a_revert_across_a_stop_is_noticed(void)
+{
+    revert_across_a_start(chunkservers_stop);
+}
+
+static void a_revert_across_a_kill_is_noticed(void)
+{
+    revert_across_a_start(chunkservers_kill);
+}
+
 const struct drill revert_drills[] = {
     DRILL(a_reverted_disk_waits_alone, 2, 1, 2),
     DRILL(a_reverted_disk_fills_no_replica, 2, 1, 2),
     DRILL(a_reverted_disk_vouches_for_no_other, 2, 1, 2),
+    DRILL(a_revert_across_a_stop_is_noticed, 2, 1, 2),
+    DRILL(a_revert_across_a_kill_is_noticed, 2, 1, 2),
     {NULL, NULL, {0}},
 };
