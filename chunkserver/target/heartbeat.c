@@ -171,7 +171,7 @@ static bool says_removed(const struct rpc_reply *reply)
 /* Acts on the reply to a registration:
  *
  *   success            Heartbeats begin.
- *   incarnation_above  The cluster knows a later start of this disk. The target stops, and the
+ *   incarnation_above  The cluster knows a later state of this disk. The target stops, and the
  *                      daemon reopens it with a higher incarnation.
  *   ERR_OTHER_HISTORY  The disk has chunks, but the metadata does not know it. The target ends.
  *   ERR_EXISTS         The disk is a copy of another server's disk. It is marked as a copy, and
@@ -200,9 +200,10 @@ static void on_register(void *arg, struct rpc_reply *reply)
         status = decode_target_register_r(reply->body, &m);
     if (status == 0 && m.incarnation_above != 0) {
         log_warn("register.behind",
-                 "name=%s: the cluster knows a later start of this disk; restarting it",
+                 "name=%s: the cluster knows a later state of this disk; restarting it",
                  dt->config.name);
         dt->incarnation_above = m.incarnation_above;
+        store_hear_index(dt->store, 0); /* the label must still show that the disk went back */
         disk_target_end(dt, DISK_TARGET_STOPPED);
     } else if (status == 0 && term_accept(dt, m.term, 0, 0)) {
         on_registered(dt, &m);

@@ -121,6 +121,18 @@ static void note_copy(struct metaserver *m, const struct target *known,
     h->copy_ms = loop_now_ms();
 }
 
+/* True if the sender must reopen its disk, and register with a higher incarnation:
+ *   - Its incarnation is too low, because the disk went back to an older image and a clock is or
+ *     was wrong. No newer process of it is alive.
+ *   - The registered process tells a lower flushed_index than before. It was reverted (H8), or this
+ *     request is late. Only in the first case does anybody act on the reply. */
+static bool must_reopen(const struct target *known, const struct msg_target_register *ask)
+{
+    if (ask->incarnation == known->incarnation)
+        return ask->flushed_index < known->flushed_index;
+    return ask->incarnation < known->incarnation && known->state != TARGET_UP;
+}
+
 /* True if the registration may be proposed. Otherwise the request has been answered:
  *   - ERR_EXISTS if the disk is a copy.
  *   - ERR_BUSY while another address may hold its lease.
@@ -157,10 +169,7 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
                         NULL);
         return false;
     }
-    /* The incarnation is too low, because the disk went back to an older image and a clock is or
-     * was wrong. No newer process of it is alive, so it may start again with a higher one. */
-    if (known && ask.incarnation < known->incarnation && known->state != TARGET_UP &&
-        fs_level(m->fs) >= LEVEL_COPIES) {
+    if (known && fs_level(m->fs) >= LEVEL_COPIES && must_reopen(known, &ask)) {
         rpc_answer(request, MESSAGE(target_register_r, .incarnation_above = known->incarnation));
         return false;
     }

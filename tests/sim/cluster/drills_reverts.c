@@ -10,6 +10,7 @@
 #include "tests/sim/cluster/batch.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
+#include "tests/world/net.h"
 
 enum { FILE_BYTES = 3000, IMAGE_FILES_MAX = 32 };
 
@@ -175,11 +176,72 @@ static void a_revert_across_a_kill_is_noticed(void)
     revert_across_a_start(chunkservers_kill);
 }
 
+/* ---- a disk that only seems to be reverted ---- */
+
+static void set_path(unsigned a, unsigned b, void (*set)(const struct host *, const struct host *))
+{
+    set(site.servers[a]->host, site.servers[b]->host);
+    set(site.servers[b]->host, site.servers[a]->host);
+}
+
+/* The last server reaches the leader only through the second. That relay stalls while it has a
+ * registration, which is then repeated at another leader. The first leader returns, and gets the
+ * first copy after a checkpoint, or not at all. It has no newer connection that would end it (B1).
+ */
+static void stall_a_registration(bool does_arrive)
+{
+    enum { LEADER, RELAY, OTHER, VICTIM };
+    struct host *host = site.servers[VICTIM]->host;
+    struct batch b = batch_create();
+    make_leader(site.servers[LEADER]);
+    world_sleep_us(2 * MINUTE + 10 * SECOND);
+    set_path(VICTIM, LEADER, net_cut), set_path(VICTIM, OTHER, net_cut);
+    world_sleep_us(20 * SECOND);
+    halt(VICTIM);
+    world_sleep_us(5 * SECOND);
+    host->delay_us = 100 * MS;
+    process_signal(chunkserver(VICTIM)->process, SIGCONT);
+    world_sleep_us(200 * MS); /* the reply without a lease has passed the relay */
+    process_signal(metaserver(RELAY)->process, SIGSTOP);
+    world_sleep_us(200 * MS);
+    host->delay_us = 0;
+    make_leader(site.servers[OTHER]);
+    world_sleep_us(2500 * MS);
+    set_path(VICTIM, OTHER, net_repair);
+    await_line(chunkserver(VICTIM), " register.done ");
+    world_sleep_us(2 * SECOND);
+    batch_rewrite(&b);
+    world_sleep_us(7 * SECOND);
+    make_leader(site.servers[LEADER]);
+    world_sleep_us(100 * MS);
+    if (!does_arrive)
+        daemon_kill(metaserver(RELAY));
+    daemon_start(metaserver(RELAY));
+    world_sleep_us(SECOND);
+    set_path(VICTIM, LEADER, net_repair);
+    world_sleep_us(20 * SECOND);
+    world_note("%s", run_on(site.admin, MINUTE, "cairn health").text);
+    EXPECT(!health_says("WENT_BACK"));
+    batch_check(&b);
+}
+
+static void a_lost_registration_blames_no_disk(void)
+{
+    stall_a_registration(false);
+}
+
+static void a_late_registration_blames_no_disk(void)
+{
+    stall_a_registration(true);
+}
+
 const struct drill revert_drills[] = {
     DRILL(a_reverted_disk_waits_alone, 2, 1, 2),
     DRILL(a_reverted_disk_fills_no_replica, 2, 1, 2),
     DRILL(a_reverted_disk_vouches_for_no_other, 2, 1, 2),
     DRILL(a_revert_across_a_stop_is_noticed, 2, 1, 2),
     DRILL(a_revert_across_a_kill_is_noticed, 2, 1, 2),
+    DRILL(a_lost_registration_blames_no_disk, 4, 1, 2, .metaservers = 3),
+    DRILL(a_late_registration_blames_no_disk, 4, 1, 2, .metaservers = 3),
     {NULL, NULL, {0}},
 };
