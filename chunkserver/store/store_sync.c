@@ -325,11 +325,14 @@ int store_checkpoint(struct store *s)
     s->label.generation_clean = old;
     s->label.index_good = index_good;
     s->label.index_commit = commit;
+    bool has_new_index = heard != 0 && heard != s->label.flushed_index;
     if (heard != 0) {
         s->label.flushed_index = heard;
         atomic_store(&s->is_label_stale, false);
     }
-    int error = label_write(s->label_fd, &s->label);
+    /* The leader learns that index, so one damaged slot must not bring a lower one back. */
+    int error = has_new_index ? label_write_both(s->label_fd, &s->label)
+                              : label_write(s->label_fd, &s->label);
     if (error == 0)
         atomic_store(&s->flushed_index, s->label.flushed_index);
     unlock_mutex(&s->label_lock);

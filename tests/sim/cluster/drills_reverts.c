@@ -235,6 +235,31 @@ static void a_late_registration_blames_no_disk(void)
     stall_a_registration(true);
 }
 
+/* The label has two slots, so that one may be damaged. */
+static void spoil_label(unsigned slot)
+{
+    struct sample s = prepare();
+    chunkservers_stop(0, 1);
+    sample_store(&s, 0, FILE_BYTES);
+    world_sleep_us(5 * MINUTE);
+    chunkservers_kill(1, 2);
+    EXPECT(files_flip(site.servers[1]->host, TARGET_DIRECTORY "/label", slot * 4096 + 30, 1));
+    chunkservers_start(1, 2);
+    world_sleep_us(MINUTE);
+    EXPECT(!health_says("WENT_BACK"));
+    sample_check(&s);
+}
+
+static void a_bad_first_label_is_no_revert(void)
+{
+    spoil_label(0);
+}
+
+static void a_bad_second_label_is_no_revert(void)
+{
+    spoil_label(1);
+}
+
 const struct drill revert_drills[] = {
     DRILL(a_reverted_disk_waits_alone, 2, 1, 2),
     DRILL(a_reverted_disk_fills_no_replica, 2, 1, 2),
@@ -243,5 +268,7 @@ const struct drill revert_drills[] = {
     DRILL(a_revert_across_a_kill_is_noticed, 2, 1, 2),
     DRILL(a_lost_registration_blames_no_disk, 4, 1, 2, .metaservers = 3),
     DRILL(a_late_registration_blames_no_disk, 4, 1, 2, .metaservers = 3),
+    DRILL(a_bad_first_label_is_no_revert, 2, 1, 2),
+    DRILL(a_bad_second_label_is_no_revert, 2, 1, 2),
     {NULL, NULL, {0}},
 };
