@@ -501,9 +501,9 @@ static void reverted_process_restarts(void)
     for (unsigned is_reverted = 0; is_reverted < 2; is_reverted++) {
         a.write_bytes = 2000;
         beat_for(300, true, true);
-        a.write_bytes = 1000;
-        a.index_seen = a.index_told;
+        a.write_bytes = 1000, a.index_seen = a.index_told - 1;
         CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
+        a.index_seen++; /* late ones may have seen different entries */
         CU_ASSERT_EQUAL(enroll_at(&a, "a", "127.0.0.1:2", a.incarnation), 0);
         CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
         a.index_seen = a.index_told;
