@@ -1,5 +1,5 @@
 AC_PREREQ([2.71])
-AC_INIT([cairn], [0.9.0])
+AC_INIT([cairn], [0.9.1])
 AC_CONFIG_SRCDIR([common/base/err.h])
 AC_CONFIG_AUX_DIR([.])
 AC_CONFIG_MACRO_DIRS([m4])
