@@ -23,6 +23,9 @@
  *
  * Invariant: once a new process has registered, its report has no figures (has_figures) until its
  * first heartbeat. */
+#include "config.h"
+#include <string.h>
+
 #include "common/base/escape.h"
 #include "common/base/log.h"
 #include "metaserver/background/file_check.h"
@@ -125,11 +128,14 @@ static void note_copy(struct metaserver *m, const struct target *known,
  *   - Its incarnation is too low, because the disk went back to an older image and a clock is or
  *     was wrong. No newer process of it is alive.
  *   - The registered process tells a lower flushed_index than before. It was reverted (H8), or this
- *     request is late. Only in the first case does anybody act on the reply. */
-static bool must_reopen(const struct target *known, const struct msg_target_register *ask)
+ *     request is late. A late request's reply reaches no target. An older release may raise its
+ *     label's index when it stops, which would hide the revert, so its request counts. */
+static bool must_reopen(const struct target *known, const struct msg_target_register *ask,
+                        const struct program_info *sender)
 {
     if (ask->incarnation == known->incarnation)
-        return ask->flushed_index < known->flushed_index;
+        return ask->flushed_index < known->flushed_index &&
+               strverscmp(sender->release, "0.9.1") >= 0;
     return ask->incarnation < known->incarnation && known->state != TARGET_UP;
 }
 
@@ -169,7 +175,8 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
                         NULL);
         return false;
     }
-    if (known && fs_level(m->fs) >= LEVEL_COPIES && must_reopen(known, &ask)) {
+    if (known && fs_level(m->fs) >= LEVEL_COPIES &&
+        must_reopen(known, &ask, &request->remote->program)) {
         rpc_answer(request, MESSAGE(target_register_r, .incarnation_above = known->incarnation));
         return false;
     }
