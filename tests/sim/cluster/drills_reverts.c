@@ -52,8 +52,9 @@ static void halt(unsigned server)
 }
 
 /* The world cannot stop the workers of a reverted process. So this restarts it just before the
- * leader would, which is one heartbeat after its registration. */
-static void revert(unsigned server)
+ * leader would: one heartbeat after its registration if the revert `is_short`, which means that it
+ * undoes no checkpoint, and else at once. */
+static void revert(unsigned server, bool is_short)
 {
     struct image *image = &images[server];
     struct daemon *d = chunkserver(server);
@@ -63,8 +64,8 @@ static void revert(unsigned server)
     }
     process_revert(d->process);
     process_signal(d->process, SIGCONT);
-    await_line(d, " register.done ");
-    world_sleep_us(450 * MS);
+    await_line(d, is_short ? " register.done " : " register.behind ");
+    world_sleep_us(is_short ? 450 * MS : 0);
     daemon_kill(d);
     daemon_start(d);
 }
@@ -110,7 +111,7 @@ static void revert_last_replica(bool is_other_up)
     if (is_other_up)
         chunkservers_start(0, 1);
     world_sleep_us(2 * SECOND);
-    revert(1);
+    revert(1, true);
     world_sleep_us(2 * SECOND);
     chunkservers_start(0, 1);
     expect_refusal(&s);
@@ -134,9 +135,9 @@ static void a_reverted_disk_vouches_for_no_other(void)
     write_what_is_lost(&s);
     halt(0), halt(1);
     world_sleep_us(6 * SECOND);
-    revert(0);
+    revert(0, true);
     world_sleep_us(2 * SECOND);
-    revert(1);
+    revert(1, true);
     expect_refusal(&s);
 }
 
@@ -174,6 +175,41 @@ static void a_revert_across_a_stop_is_noticed(void)
 static void a_revert_across_a_kill_is_noticed(void)
 {
     revert_across_a_start(chunkservers_kill);
+}
+
+/* The operator has kept the disk from before the revert. After a short revert, its label has the
+ * same index as the reverted one, so only the operator can tell them apart (guide/health.md). */
+static void put_right_disk_back(bool is_short)
+{
+    struct sample s = prepare();
+    chunkservers_stop(0, 1);
+    world_sleep_us(2 * SECOND);
+    save(1);
+    write_what_is_lost(&s);
+    world_sleep_us(is_short ? 0 : MINUTE);
+    halt(1);
+    directory_save(1, TARGET_DIRECTORY);
+    world_sleep_us(8 * SECOND);
+    revert(1, is_short);
+    expect_refusal(&s);
+    chunkservers_stop(1, 2);
+    directory_put_back(1, TARGET_DIRECTORY);
+    chunkservers_start(0, 2);
+    world_sleep_us(2 * MINUTE);
+    if (is_short)
+        insist(GOOD, "disk accept s2.1 --data-loss --yes");
+    AWAIT(!health_says("is unavailable"));
+    sample_check(&s);
+}
+
+static void the_right_disk_ends_a_long_revert(void)
+{
+    put_right_disk_back(false);
+}
+
+static void the_right_disk_is_accepted_after_a_short_revert(void)
+{
+    put_right_disk_back(true);
 }
 
 /* ---- a disk that only seems to be reverted ---- */
@@ -266,6 +302,8 @@ const struct drill revert_drills[] = {
     DRILL(a_reverted_disk_vouches_for_no_other, 2, 1, 2),
     DRILL(a_revert_across_a_stop_is_noticed, 2, 1, 2),
     DRILL(a_revert_across_a_kill_is_noticed, 2, 1, 2),
+    DRILL(the_right_disk_ends_a_long_revert, 2, 1, 2),
+    DRILL(the_right_disk_is_accepted_after_a_short_revert, 2, 1, 2),
     DRILL(a_lost_registration_blames_no_disk, 4, 1, 2, .metaservers = 3),
     DRILL(a_late_registration_blames_no_disk, 4, 1, 2, .metaservers = 3),
     DRILL(a_bad_first_label_is_no_revert, 2, 1, 2),
