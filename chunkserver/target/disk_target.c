@@ -173,6 +173,14 @@ static void on_bad_list(void *arg, const char *why)
     log_warn("metaservers.file", "why=\"%s\"", why);
 }
 
+/* A revert breaks this connection, and a table can come on the next one before any heartbeat. */
+static void on_leader_changed(void *arg, const char *address)
+{
+    struct disk_target *dt = arg;
+    if (!address)
+        dt->heartbeat.may_be_reverted = true;
+}
+
 static int network_start(struct disk_target *dt, struct err_text *why)
 {
     dt->identity = (struct rpc_identity){.cluster = dt->config.cluster,
@@ -198,6 +206,7 @@ static int network_start(struct disk_target *dt, struct err_text *why)
                                         .address_count = dt->config.metaserver_count,
                                         .identity = &dt->identity,
                                         .table_version = server_table_version,
+                                        .changed = on_leader_changed,
                                         .arg = dt,
                                         .follow = true,
                                         .list_file = dt->config.metaserver_file,

@@ -400,7 +400,7 @@ static void take_reply(struct disk_target *dt, const struct beat *b,
     if (!level_accept(dt, m) || !term_accept(dt, m->term, m->index, m->level))
         return;
     follow_leader(dt, m);
-    dt->heartbeat.is_denied = m->lease_ms == 0;
+    dt->heartbeat.may_be_reverted = m->lease_ms == 0;
     if (m->lease_ms == 0) {
         /* The leader does not know this process as up. The lease we have runs out by itself. */
         dt->heartbeat.registered = false;

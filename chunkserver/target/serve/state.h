@@ -167,7 +167,7 @@ struct heartbeat {
     uint32_t lease_ms;
     uint64_t lease_count; /* only a leader can raise it, so a lower one shows a revert (H8) */
     bool has_lease;       /* as last logged */
-    bool is_denied;       /* the last reply had no lease */
+    bool may_be_reverted; /* since its last lease, it was denied one or has lost the leader */
     uint64_t term;        /* highest that is durable in the store */
     uint64_t term_wanted, index_wanted;
     uint16_t level, level_wanted;   /* durable in the label; on its way there */

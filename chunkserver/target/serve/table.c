@@ -142,14 +142,15 @@ static void reallocate_shards_for_asan(struct shard_table *t)
 /* Applies a reply of the leader. A reply that changes a shard whose strays are being removed is
  * ignored. That removal stops, and the table is then fetched again.
  *
- * A target that was denied a lease takes no table until its next lease. It may have been reverted
- * (H8), and with a new view it would overwrite newer replicas, or answer as a witness. */
+ * A target that was denied a lease, or has lost its connection to the leader, takes no table until
+ * its next lease. It may have been reverted (H8), and with a new view it would overwrite newer
+ * replicas, or answer as a witness. */
 int target_table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
     struct rec_shard_slots row;
     struct slice at = m->shards.raw;
     uint32_t count = 0, changed = 0;
-    if (m->version < dt->table.version || dt->heartbeat.is_denied || stray_holds_table(dt, m))
+    if (m->version < dt->table.version || dt->heartbeat.may_be_reverted || stray_holds_table(dt, m))
         return 0;
     /* Record the old state of each affected shard, because a view depends on what has changed. */
     uint32_t dropped = count_dropped_shards(dt, m);

@@ -141,6 +141,39 @@ static void a_reverted_disk_vouches_for_no_other(void)
     expect_refusal(&s);
 }
 
+/* The other replica has every write, but has restarted, and waits to be filled. The revert breaks
+ * the head's connection to it, so the head asks for the table before a heartbeat is answered. */
+static void revert_beside_complete_replica(unsigned position, uint64_t away_us)
+{
+    struct sample s = prepare();
+    unsigned reverted = server_in_chain(&s, position), other = 1 - reverted;
+    save(reverted);
+    write_what_is_lost(&s);
+    halt(reverted);
+    chunkservers_kill(other, other + 1);
+    chunkservers_start(other, other + 1);
+    world_sleep_us(away_us);
+    revert(reverted, true);
+    world_sleep_us(MINUTE);
+    EXPECT(health_says("WENT_BACK"));
+    sample_check(&s);
+}
+
+static void a_reverted_tail_overwrites_no_replica(void)
+{
+    revert_beside_complete_replica(1, 8 * SECOND);
+}
+
+static void a_reverted_head_overwrites_no_replica(void)
+{
+    revert_beside_complete_replica(0, 8 * SECOND);
+}
+
+static void a_head_reverted_within_its_lease_overwrites_no_replica(void)
+{
+    revert_beside_complete_replica(0, SECOND);
+}
+
 /* The snapshot is from before the last start. A reverted process would reopen its disk with the
  * clock of the snapshot, which the world cannot do. So a new process has that disk and that clock.
  */
@@ -300,6 +333,9 @@ const struct drill revert_drills[] = {
     DRILL(a_reverted_disk_waits_alone, 2, 1, 2),
     DRILL(a_reverted_disk_fills_no_replica, 2, 1, 2),
     DRILL(a_reverted_disk_vouches_for_no_other, 2, 1, 2),
+    DRILL(a_reverted_tail_overwrites_no_replica, 2, 1, 2),
+    DRILL(a_reverted_head_overwrites_no_replica, 2, 1, 2),
+    DRILL(a_head_reverted_within_its_lease_overwrites_no_replica, 2, 1, 2),
     DRILL(a_revert_across_a_stop_is_noticed, 2, 1, 2),
     DRILL(a_revert_across_a_kill_is_noticed, 2, 1, 2),
     DRILL(the_right_disk_ends_a_long_revert, 2, 1, 2),
