@@ -352,7 +352,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
         label_next_incarnation(is_behind ? o->incarnation_above : s->label.incarnation);
     if (is_new || !kept_all || is_behind)
         s->label.memory_since = s->label.incarnation;
-    atomic_store(&s->is_label_stale, !is_new && !s->label.clean);
+    atomic_store(&s->is_label_stale, !is_new);
     s->label.clean = s->label.has_lost_journal = false;
     s->label.index_good = s->label.index_is_durable = true;
     s->label.logs_overwrites = true;

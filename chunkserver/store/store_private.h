@@ -367,7 +367,7 @@ struct store {
     atomic_uint_fast64_t heard_index,
         flushed_index; /* the second: the label's, once it is durable */
     atomic_uint_fast64_t log_index, clean_wanted, clean_index; /* see store_follow_log */
-    atomic_bool is_label_stale;      /* flushed_index is from before an unclean stop */
+    atomic_bool is_label_stale;      /* flushed_index is from an earlier process */
     atomic_bool has_deleted;         /* a chunk, since the last checkpoint */
     struct store_progress *progress; /* only within store_open */
     struct kill_note note;           /* once open, it changes under `flushing` and `told_lock` */

@@ -466,8 +466,9 @@ static int flush_due(struct store *s, uint64_t now_ms)
 }
 
 /* Entries of the journal are retired even on an idle disk, so that their rot does not matter.
- * After an unclean stop the label must come to cover the last writes of that process, because the
- * leader forgets its counts of leases and bytes (H8). */
+ * After a start the label must come to cover the last writes of earlier processes, because the
+ * leader forgets their counts of leases and bytes (H8). A clean stop does not prove that it does:
+ * that process may never have had a lease. */
 static bool is_checkpoint_due(struct store *s, uint64_t now_ms)
 {
     if (atomic_load(&s->is_label_stale) && atomic_load(&s->heard_index) != 0)

@@ -210,6 +210,22 @@ static void a_revert_across_a_kill_is_noticed(void)
     revert_across_a_start(chunkservers_kill);
 }
 
+/* The process after the kill finds no leader, and is stopped cleanly. */
+static void kill_and_run_without_leader(unsigned first, unsigned end)
+{
+    chunkservers_kill(first, end);
+    process_signal(metaserver(0)->process, SIGSTOP);
+    chunkservers_start(first, end);
+    world_sleep_us(5 * SECOND);
+    chunkservers_stop(first, end);
+    process_signal(metaserver(0)->process, SIGCONT);
+}
+
+static void a_revert_across_a_kill_and_a_stop_is_noticed(void)
+{
+    revert_across_a_start(kill_and_run_without_leader);
+}
+
 /* The operator has kept the disk from before the revert. After a short revert, its label has the
  * same index as the reverted one, so only the operator can tell them apart (guide/health.md). */
 static void put_right_disk_back(bool is_short)
@@ -338,6 +354,7 @@ const struct drill revert_drills[] = {
     DRILL(a_head_reverted_within_its_lease_overwrites_no_replica, 2, 1, 2),
     DRILL(a_revert_across_a_stop_is_noticed, 2, 1, 2),
     DRILL(a_revert_across_a_kill_is_noticed, 2, 1, 2),
+    DRILL(a_revert_across_a_kill_and_a_stop_is_noticed, 2, 1, 2),
     DRILL(the_right_disk_ends_a_long_revert, 2, 1, 2),
     DRILL(the_right_disk_is_accepted_after_a_short_revert, 2, 1, 2),
     DRILL(a_lost_registration_blames_no_disk, 4, 1, 2, .metaservers = 3),
