@@ -203,7 +203,9 @@ static void on_register(void *arg, struct rpc_reply *reply)
                  "name=%s: the cluster knows a later state of this disk; restarting it",
                  dt->config.name);
         dt->incarnation_above = m.incarnation_above;
-        store_hear_index(dt->store, 0); /* the label must still show that the disk went back */
+        /* The label must still show that the disk went back, even if a checkpoint has raised it
+         * since the request. The one at the close lowers it again; 0 would leave it as it is. */
+        store_hear_index(dt->store, dt->heartbeat.label_sent ? dt->heartbeat.label_sent : 1);
         disk_target_end(dt, DISK_TARGET_STOPPED);
     } else if (status == 0 && term_accept(dt, m.term, 0, 0)) {
         on_registered(dt, &m);
@@ -261,6 +263,7 @@ static void register_send(struct disk_target *dt)
                                        .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + REGISTER_DEADLINE_MS};
     h->registering = true;
+    h->label_sent = m.flushed_index;
     (void)rpc_leader_call(dt->leader, &options, on_register, dt);
 }
 

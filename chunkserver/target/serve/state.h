@@ -172,6 +172,7 @@ struct heartbeat {
     uint64_t term_wanted, index_wanted;
     uint16_t level, level_wanted;   /* durable in the label; on its way there */
     uint64_t term_told, index_told; /* the log position in the last heartbeat reply */
+    uint64_t label_sent;            /* the flushed_index of the last registration */
     uint64_t first_version;         /* of the table, at the first lease since it registered */
     bool is_disk_right; /* a table since first_version has no went-back mark for this target */
     uint64_t beat_ms;   /* when the last heartbeat was sent */

@@ -31,6 +31,11 @@ static void on_register(struct leader *l, struct rpc_request *q)
     struct msg_target_register m;
     struct msg_target_register_r r = {.term = l->term};
     CHECK(decode_target_register(q->body, &m) == 0);
+    if (l->holds_registration) {
+        l->holds_registration = false;
+        l->registration = q;
+        return;
+    }
     struct target_registration t = {.uuid = m.uuid,
                                     .incarnation = m.incarnation,
                                     .memory_since = m.memory_since,

@@ -198,11 +198,53 @@ static void failed_disk_is_told(void)
     CU_ASSERT_EQUAL(f.leader.last[1].failed, 1);
 }
 
+static bool is_registering(void)
+{
+    return f.leader.registration != NULL;
+}
+
+/* H8: the leader logs nothing when it tells a reverted process to reopen its disk. So the next
+ * process must not register with a higher index than that one did. */
+static void reopen_as_told(bool has_checkpoint)
+{
+    struct msg_target_register m;
+    cluster_start(1, 1);
+    CU_ASSERT_EQUAL(client_write(0, &id, 0, 0, "abc", 3, CHUNK_WRITE_CREATE), 0);
+    f.leader.index_ahead = 50;
+    run_ms(1200);
+    f.leader.lease_ms = 0;
+    f.leader.holds_registration = true;
+    CU_ASSERT_TRUE_FATAL(run_until(is_registering, 3000));
+    CU_ASSERT_EQUAL_FATAL(decode_target_register(f.leader.registration->body, &m), 0);
+    uint64_t known_index = f.leader.table.version + f.leader.index_ahead;
+    CU_ASSERT_TRUE(m.flushed_index < known_index);
+    if (has_checkpoint)
+        CU_ASSERT_EQUAL(store_sync_some(f.servers[0]->store, loop_now_ms() + 61000), 0);
+    rpc_answer(f.leader.registration,
+               MESSAGE(target_register_r, .incarnation_above = m.incarnation));
+    CU_ASSERT_TRUE_FATAL(run_until(first_has_ended, 3000));
+    CU_ASSERT_EQUAL(disk_target_destroy(f.servers[0]), 0);
+    server_start(0);
+    CU_ASSERT_TRUE(store_flushed_index(f.servers[0]->store) < known_index);
+}
+
+static void reopening_shows_a_revert(void)
+{
+    reopen_as_told(false);
+}
+
+static void checkpoint_hides_no_revert(void)
+{
+    reopen_as_told(true);
+}
+
 #define TESTS(T)                   \
     T(lease_counts_from_sending)   \
     T(silence_ends_the_lease)      \
     T(lease_waits_for_the_table)   \
     T(registers_again)             \
+    T(reopening_shows_a_revert)    \
+    T(checkpoint_hides_no_revert)  \
     T(old_leader_is_refused)       \
     T(low_client_level_is_refused) \
     T(deletes_are_acknowledged)    \
