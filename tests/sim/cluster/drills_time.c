@@ -382,13 +382,14 @@ static int64_t time_of_new_link(struct machine *client, const char *name)
     return link->attr.ctime_ns;
 }
 
-/* Each leader uses its own clock, because both are near the median. */
+/* Each leader uses its own clock, because both are within 4 s of the median. The hosts differ by up
+ * to a second from the start. */
 static void times_ascend_across_a_failover(void)
 {
     struct machine *next = site.servers[watch.leader == site.servers[0]];
     struct sample s = sample_create("other", 100);
-    times_set(watch.leader->host, 3900 * (int64_t)MS);
-    times_set(next->host, -3900 * (int64_t)MS);
+    times_set(watch.leader->host, 2900 * (int64_t)MS);
+    times_set(next->host, -2900 * (int64_t)MS);
     world_sleep_us(5 * SECOND);
     int64_t before_ns = time_of_new_link(site.clients[0], "before");
     must_call(CALL(sync, .inode = ROOT_INODE));
