@@ -851,13 +851,17 @@ def names_after_a_look(here, there):
             os.mkdir(f"{other}/{name}")
         assert os.path.exists(f"{mine}/second")
 
-    def move(mine, other):
+    def recall_narrowly(mine, other):
+        os.path.exists(f"{mine}/none")  # without a further request, the recall would wait until the entries have expired (L77)
         os.link(f"{other}/old", f"{other}/link")
+
+    def move(mine, other):
+        recall_narrowly(mine, other)
         os.rename(f"{other}/old", f"{other}/new")
         assert not os.path.exists(f"{mine}/old")
 
     def give_away(mine, other):
-        os.link(f"{other}/old", f"{other}/link")
+        recall_narrowly(mine, other)
         os.chown(f"{other}/old", 1000, 1000)
         os.seteuid(1000)
         os.chmod(f"{mine}/old", 0o600)  # the kernel checks the owner that it has, even if that is invalid
