@@ -37,7 +37,7 @@ else
 fi
 
 csi="libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler"
-check="$csi autoconf automake libcunit1-dev acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
+check="$csi autoconf automake libcunit1-dev acl attr libcap2-bin ccache clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
 kernels="autofs busybox-static cpio cryptsetup-bin debian-archive-keyring kmod qemu-system-x86 systemd udev xfsprogs btrfs-progs"
 site="mandoc mkdocs mkdocs-material python3-markdown-it"
 repository="apt-utils dpkg-dev gnupg"

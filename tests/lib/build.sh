@@ -3,6 +3,8 @@
 set -eu
 source=$(cd "$(dirname "$0")/../.." && pwd)
 directory=$1 targets=$2; shift 2
+# With paths that are relative to the tree, all clones share the compiler's cache.
+export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$source CCACHE_NOHASHDIR=1
 mkdir -p "$directory"
 cd "$directory"
 # quickstart.sh uses the directory of the release build, with other arguments. Without arguments the last ones stay.
