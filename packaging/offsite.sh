@@ -53,7 +53,7 @@ backup=$(cairn meta backup cluster)
 cp -L /etc/cairn/key /etc/cairn/metaservers cluster
 # 6: it lacks a directory whose path is too long. Any user can make one, and must not stop the copy by that.
 cairn config script > cluster/settings.sh || [ $? = 6 ]
-cairn config show > cluster/config.txt
+cairn config ls > cluster/config.txt
 cairn quota ls > cluster/quotas.txt
 cairn client ls > cluster/clients.txt
 # The cluster's id is the snapshots' host. So a new, empty cluster never pushes out those of a lost one.

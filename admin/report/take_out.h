@@ -1,4 +1,4 @@
-/* The last steps of `target replace` and `server retire`: a drain with its progress, and the
+/* The last steps of `disk replace` and `server retire`: a drain with its progress, and the
  * removal. One thread. The functions print, return exit codes, and may be run again. */
 #ifndef CAIRN_ADMIN_REPORT_TAKE_OUT_H
 #define CAIRN_ADMIN_REPORT_TAKE_OUT_H

@@ -84,7 +84,7 @@ const char *text_plural(uint64_t count, const char *one, const char *many)
 
 bool text_is_off(const char *value)
 {
-    return strcmp(value, "off") == 0 || strcmp(value, "none") == 0;
+    return strcmp(value, "off") == 0;
 }
 
 void text_table_init(struct text_table *t, unsigned columns)

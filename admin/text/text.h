@@ -20,8 +20,7 @@ const char *text_duration(uint64_t ms, char ret_text[TEXT_SIZE]);
 const char *text_count(uint64_t number, char ret_text[TEXT_SIZE]);
 /* The words that go with a count: `one` for 1, else `many`. "file has", "files have". */
 const char *text_plural(uint64_t count, const char *one, const char *many);
-/* True for the value that switches a limit or a feature off: "off", or its older spelling "none".
- */
+/* True for the value that switches a limit or a feature off. */
 bool text_is_off(const char *value);
 /* The advice for a metaserver at this address that is down. Static. */
 const char *text_start_metaserver(struct slice address);

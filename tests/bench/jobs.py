@@ -171,7 +171,7 @@ def job_create():
 
 def drain():
     """Of one of the four servers. Returns its cost, and MB a second."""
-    targets = json.loads(sh('cairn target ls -o json'))
+    targets = json.loads(sh('cairn disk ls -o json'))
     size = sum(t['chunk_bytes'] for t in (targets['targets'] if isinstance(targets, dict) else targets) if t['host'] == 'c4')
     cost = Cost('cairn server drain c4 --wait --yes')
     return cost, size / 1e6 / cost.s

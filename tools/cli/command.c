@@ -24,13 +24,13 @@ enum { COMMANDS_MAX = 64 };
 
 static bool is_named(const char *known, const char *name, size_t size)
 {
-    return known && strlen(known) == size && strncmp(known, name, size) == 0;
+    return strlen(known) == size && strncmp(known, name, size) == 0;
 }
 
 static int find_option(const struct command *c, const char *name, size_t size)
 {
     for (int i = 0; i < OPTIONS_MAX && c->options[i].name; i++)
-        if (is_named(c->options[i].name, name, size) || is_named(c->options[i].alias, name, size))
+        if (is_named(c->options[i].name, name, size))
             return i;
     return -1;
 }
@@ -38,7 +38,7 @@ static int find_option(const struct command *c, const char *name, size_t size)
 static int find_letter(const struct command *c, char letter)
 {
     for (int i = 0; i < OPTIONS_MAX && c->options[i].name; i++)
-        if (abs(c->options[i].letter) == letter)
+        if (c->options[i].letter == letter)
             return i;
     /* As in cp and rm, -R is another letter for --recursive. */
     return letter == 'R' ? find_option(c, "recursive", strlen("recursive")) : -1;
@@ -262,8 +262,8 @@ void command_help(const struct command *c, const char *prefix)
     for (int i = 0; i < OPTIONS_MAX && c->options[i].name; i++) {
         const struct option_row *o = &c->options[i];
         char left[64];
-        snprintf(left, sizeof left, "%c%c%s --%s%s%s", o->letter > 0 ? '-' : ' ',
-                 o->letter > 0 ? o->letter : ' ', o->letter > 0 ? "," : " ", o->name,
+        snprintf(left, sizeof left, "%c%c%s --%s%s%s", o->letter ? '-' : ' ',
+                 o->letter ? o->letter : ' ', o->letter ? "," : " ", o->name,
                  o->kind == OPTION_SWITCH ? "" : " ", o->kind == OPTION_SWITCH ? "" : o->value);
         printf("  %-34s %s\n", left, o->help);
     }

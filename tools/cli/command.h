@@ -16,16 +16,12 @@ enum option_kind {
     OPTION_LIST,  /* a value each time it is given: option_repeated */
 };
 
-/* A short option that still works, but that the help no longer shows. */
-#define FORMER_LETTER(letter) (-(letter))
-
 struct option_row {
     const char *name; /* without the dashes */
-    int letter;       /* 0 = none; or FORMER_LETTER */
+    int letter;       /* 0 = none */
     enum option_kind kind;
     const char *value; /* what the help calls it */
     const char *help;
-    const char *alias; /* another name, which the help does not show; NULL = none */
 };
 /* For the tables of most commands. */
 #define OPTION_CLUSTER                                                     \

@@ -96,7 +96,6 @@ static int run_config_show(const struct arguments *a)
 
 const struct command command_config_show = {
     .name = "ls",
-    .alias = "show",
     .run = run_config_show,
     .usage = "[-o json]",
     .summary = "list all settings with their values and defaults",

@@ -191,7 +191,7 @@ static int drain(const struct arguments *a, bool is_exact)
 #define DRAIN_OPTIONS(safe)                                                                     \
     OPTION_CLUSTER, OPTION_OUTPUT,                                                              \
         {"dry-run", 'n', OPTION_SWITCH, NULL, "only show the plan; exit 7 if a check fails"},   \
-        {"wait", FORMER_LETTER('w'), OPTION_SWITCH, NULL,                                       \
+        {"wait", 0, OPTION_SWITCH, NULL,                                                        \
          "show progress until done; exit 0 means it is safe to " safe},                         \
         {"bwlimit", 0, OPTION_VALUE, "RATE",                                                    \
          "limit in bytes per second, e.g. 150M (off = no limit)"},                              \

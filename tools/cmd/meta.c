@@ -234,8 +234,7 @@ const struct command command_meta_checkpoint = {
                 "cairn meta checkpoint --node m2\n",
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
-                {"node", FORMER_LETTER('n'), OPTION_VALUE, "m2",
-                 "metaserver that writes it (default: the leader)"},
+                {"node", 0, OPTION_VALUE, "m2", "metaserver that writes it (default: the leader)"},
                 {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 600)"}},
 };
 

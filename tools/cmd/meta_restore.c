@@ -195,7 +195,7 @@ const struct command command_meta_restore = {
                  "continue even if some disks do not respond"},
                 {"address", 0, OPTION_VALUE, "HOST",
                  "address of this machine, if it had no metaserver"},
-                {"config", FORMER_LETTER('c'), OPTION_VALUE, "FILE",
+                {"config", 0, OPTION_VALUE, "FILE",
                  "configuration of a metaserver that was set up by hand"},
                 DIRECTORY_OPTION,
                 OPTION_CLUSTER},

@@ -313,8 +313,7 @@ const struct command command_mirror_switchover = {
     .examples = "sudo cairn mirror switchover\n",
     .words_max = 1,
     .options = {OPTION_CLUSTER,
-                {"undo", 0, OPTION_SWITCH, NULL, "cancel the switchover, and be primary again",
-                 "off"},
+                {"undo", 0, OPTION_SWITCH, NULL, "cancel the switchover, and be primary again"},
                 {"force", 0, OPTION_SWITCH, NULL,
                  "with --undo: also if the standby may be primary"},
                 OPTIONS_HARM},
@@ -351,7 +350,6 @@ static int run_end(const struct arguments *a)
 
 const struct command command_mirror_end = {
     .name = "off",
-    .alias = "end",
     .run = run_end,
     .usage = "[--cluster X]",
     .summary = "after a failover: go on without a standby, and end the warning about it",

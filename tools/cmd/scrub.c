@@ -181,7 +181,6 @@ const struct command command_scrub = {
                 "cairn scrub n3\n",
     .words_max = 64,
     .options = {OPTION_CLUSTER,
-                {"wait", FORMER_LETTER('w'), OPTION_SWITCH, NULL,
-                 "wait for the end, then check all files"},
+                {"wait", 0, OPTION_SWITCH, NULL, "wait for the end, then check all files"},
                 {"slow", 0, OPTION_SWITCH, NULL, "return to the normal background rate"}},
 };

@@ -217,7 +217,7 @@ const struct command command_server_maintenance = {
     .words_max = 64,
     .options = {OPTION_CLUSTER,
                 {"for", 0, OPTION_VALUE, "TIME", "duration (default 30m; 0 = until --off)"},
-                {"off", 0, OPTION_SWITCH, NULL, "end the maintenance", "end"},
+                {"off", 0, OPTION_SWITCH, NULL, "end the maintenance"},
                 {"wait", 0, OPTION_SWITCH, NULL,
                  "wait until stopping is safe; with --off: until the server is back in sync"},
                 {"force", 0, OPTION_SWITCH, NULL,

@@ -35,7 +35,7 @@ static const struct part {
     {"disks.json", true, "\"$0\" disk ls -o json"},
     {"jobs.json", true, "\"$0\" job ls -o json"},
     {"clients.json", true, "\"$0\" client ls -o json"},
-    {"settings.txt", true, "\"$0\" config show"},
+    {"settings.txt", true, "\"$0\" config ls"},
     {"releases.txt", true, "\"$0\" upgrade"},
     {"host.txt", false,
      "set -x; \"$0\" --version; date -u; uname -a; cat /etc/os-release; nproc; free -m; uptime; "

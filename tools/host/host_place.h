@@ -1,5 +1,5 @@
 /* Whether a directory of this machine may hold a disk's data. It is the one check of `cluster
- * init`, `join`, `target add` and `target replace`. Needs root. One thread. */
+ * init`, `join`, `disk add` and `disk replace`. Needs root. One thread. */
 #ifndef CAIRN_TOOLS_HOST_HOST_PLACE_H
 #define CAIRN_TOOLS_HOST_HOST_PLACE_H
 

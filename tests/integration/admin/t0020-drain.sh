@@ -161,8 +161,8 @@ check "and that is no alarm" timeout 20 "$cairn" health
 check "but told" bash -c "'$cairn' status | grep -q 'MAINTENANCE  c5 is offline for maintenance'"
 check "it starts" timeout 60 "$cairn" dev start --dir "$D" c5
 check "it is up" wait_for 30 is c5 state up
-check "maintenance ends, also beside one that is active" "$cairn" server maintenance c4 c5 --end
-refuse "once" 10 "not in maintenance" "$cairn" server maintenance c5 --end
+check "maintenance ends, also beside one that is active" "$cairn" server maintenance c4 c5 --off
+refuse "once" 10 "not in maintenance" "$cairn" server maintenance c5 --off
 check "it is active" is c5 condition active
 check "all copies again" wait_for 60 all_copies
 

@@ -15,13 +15,13 @@ check "of four at once one is granted ($codes)" test "${#granted[@]} ${codes//[0
 other=c$((${granted[0]#c} % 4 + 1))
 refuse "the next one is told why not" 7 "because ${granted[0]} is in maintenance" "$cairn" server maintenance "$other"
 check "an operator can insist" "$cairn" server maintenance "$other" --force
-check "both end" "$cairn" server maintenance "${granted[0]}" "$other" --end
+check "both end" "$cairn" server maintenance "${granted[0]}" "$other" --off
 refuse "what is never safe is not waited for" 7 "no other disk has a replica" "$cairn" server maintenance c1 c2 --wait
 
 reboot() {
     "$cairn" server maintenance "$1" --wait && mkdir "$work/turn" && "$cairn" dev kill "$1" &&
         wait_for 30 is_away "$1" && test "$(status_value replicas.unavailable)" = 0 && "$cairn" health &&
-        "$cairn" dev start "$1" && rmdir "$work/turn" && "$cairn" server maintenance "$1" --end --wait
+        "$cairn" dev start "$1" && rmdir "$work/turn" && "$cairn" server maintenance "$1" --off --wait
 }
 is_away() { "$cairn" health | grep "MAINTENANCE  $1 is offline"; }
 python3 "$lib/longest_call.py" "$M" "$work/stop" "$work/calls" > "$work/longest" 2>&1 & writer=$!

@@ -1,5 +1,5 @@
 #!/bin/bash
-# target add, target replace and server retire where things go wrong: each refuses what would do harm, and goes on after an interruption.
+# disk add, disk replace and server retire where things go wrong: each refuses what would do harm, and goes on after an interruption.
 # t0150 has the plain way, with the packages.
 . "$(dirname "$0")/../../lib/small_machines.sh"
 begin_machines t0151-disks-and-retirement
@@ -9,7 +9,7 @@ check "files with one replica" on n1 sh -c "cairn mkdir cairn:/one && cairn repl
 refuse "without the key, a command says what helps" 4 "with sudo$" on n1 setpriv --reuid 65534 cairn status
 refuse "a policy names its range" 2 "expected 1s to 7d" on n1 cairn config set down_out 1ms
 check "and its default" says '= 10m$' config set down_out --default
-check "which the list shows" says '^down_out +10m +10m$' config show
+check "which the list shows" says '^down_out +10m +10m$' config ls
 check "a quota says its use" says '^/one: 2.9 MiB of 47.6 MiB$' quota set cairn:/one --size 50MB
 
 mkdir /mnt/n1/more
@@ -17,7 +17,7 @@ refuse "a disk is not added twice" 7 "same file system as n1" on n1 cairn disk a
 mkdir /mnt/unmounted && echo "/dev/sdz /mnt/unmounted xfs nofail" >> /etc/fstab
 new_disk /mnt/closed/disk && chmod 700 /mnt/closed
 new_disk /run/user/disk
-for words in "target add" "join $line --address $(address n1) --disk" "cluster init --address $(address n1) --disk"; do
+for words in "disk add" "join $line --address $(address n1) --disk" "cluster init --address $(address n1) --disk"; do
     refuse "${words%% *}: not the system disk" 7 "no disk is mounted at /usr, which is on the system disk" on n1 cairn $words /usr
     refuse "${words%% *}: nor a disk whose mount has failed" 7 "no disk is mounted" on n1 cairn $words /mnt/unmounted
     refuse "${words%% *}: nor one that the daemon may not enter" 7 "cannot access" on n1 cairn $words /mnt/closed/disk
@@ -34,7 +34,7 @@ mount -o remount,size=600m /mnt/b
 nft "add table inet wall; add chain inet wall in { type filter hook input priority 0; }; add rule inet wall in tcp dport 7102 reject"
 refuse "nor behind a closed port" 5 "open that port on this machine" on n1 cairn disk add /mnt/b
 nft delete table inet wall
-check "then it is added, at that port" says :7102 target add /mnt/b
+check "then it is added, at that port" says :7102 disk add /mnt/b
 check "once more changes nothing" on n1 cairn disk add /mnt/b
 check "five disks" says ' 5/5 disks up' status
 new_disk /mnt/b

@@ -32,10 +32,10 @@ power_off n3
 on n1 cairn meta transfer m1 > /dev/null; on n1 cairn meta transfer m2 > /dev/null
 check "a new leader knows its name, and why it is away" wait_for 30 eval "on n1 cairn health > '$work/said' && grep 'MAINTENANCE.* n3' '$work/said'"
 check "it starts again without options, and stays small" eval "join n3 | grep 'is metadata-only'"
-check "its maintenance ends" on n1 timeout 60 cairn server maintenance n3 --end --wait
+check "its maintenance ends" on n1 timeout 60 cairn server maintenance n3 --off --wait
 check "a server goes into maintenance" on n1 timeout 60 cairn server maintenance n2 --wait
 refuse "then it may not" 7 "m2 is in maintenance" on n1 cairn server maintenance n3
-on n1 cairn server maintenance n2 --end > /dev/null
+on n1 cairn server maintenance n2 --off > /dev/null
 check "the key is changed" on n1 timeout 60 cairn key change --yes
 check "it has the new one" on n3 cairn status
 line=$(on n3 cairn token 2> /dev/null | line_of)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# `server retire` and `target replace` with cold files, under reads and writes. After the first, no disk is spare.
+# `server retire` and `disk replace` with cold files, under reads and writes. After the first, no disk is spare.
 . "$(dirname "$0")/../../lib/small_machines.sh"
 begin_machines t0198-cold-hardware
 check "four servers" servers_up n1 n2 n3 n4

@@ -22,7 +22,7 @@ check "snapshot diff has JSON" says '"change": ?"removed".*"path": ?"/d/old"' sn
 check "so has gateway ls" says '"gateways": \[' gateway ls -o json
 
 refuse "a second value" 2 "given twice" "$cairn" client add two --only /a --only /b
-refuse "an option without effect" 2 "force has no effect with --off" "$cairn" server maintenance c1 --end --force
+refuse "an option without effect" 2 "force has no effect with --off" "$cairn" server maintenance c1 --off --force
 
 chmod 755 "$work" && cp "$cairn" "$work/cairn"
 user=(setpriv --reuid 1502 --regid 1502 --clear-groups "$work/cairn")

@@ -15,7 +15,7 @@ start_c2() { "$program" --config "$conf" >> "$D/c2/log" 2>&1 & server=$!; }
 stop_c2() { kill -TERM $server; wait $server; local code=$?; server=0; [ $code -eq "$1" ] || { echo "exit $code, not $1"; return 1; }; }
 # targets_are NAME=STATE[:SLOTS]...: as the leader says; SLOTS is `none` or `some`.
 targets_are() {
-    timeout 20 "$cairn" target ls --cluster "$D" -o json | python3 -c '
+    timeout 20 "$cairn" disk ls --cluster "$D" -o json | python3 -c '
 import json, sys
 rows = {t["id"]: t for t in json.load(sys.stdin)}
 for want in sys.argv[1:]:
@@ -128,7 +128,7 @@ check "c2 ends in order" stop_c2 0
 check "c2 comes back" "$cairn" dev start --dir "$D" c2
 check "all in sync" wait_for 90 all_copies
 refuse "a dead disk is no dead server" 7 "c2 is up" "$cairn" server forget c2 --data-loss --yes --cluster "$D"
-check "it can be given up alone" "$cairn" target forget c2.50 --data-loss --yes --cluster "$D"
+check "it can be given up alone" "$cairn" disk forget c2.50 --data-loss --yes --cluster "$D"
 both_left() { "$cairn" server ls --cluster "$D" | grep -E '^c2 .* active .* 2/2 '; }
 check "and is gone" wait_for 60 both_left
 drop_pages "$M/d"; check "contents are equal in the end" contents_equal

@@ -9,7 +9,7 @@ write_all() { for i in $(seq "$2"); do echo "$1 $i" 1<> "$M/f$i"; done; sync "$M
 count_of() { for i in $(seq 60); do timeout 20 "$cairn" cat "cairn:/f$i"; done 2> /dev/null | grep -c "^$1"; }
 has() { [ "$(count_of "$1")" = "$2" ]; }
 health_says() { "$cairn" health | grep -E "$1"; }
-flushed_index() { "$cairn" target ls -o json | python3 -c "
+flushed_index() { "$cairn" disk ls -o json | python3 -c "
 import json, sys
 print([t['flushed_index'] for t in json.load(sys.stdin) if t['id'] == 'c1'][0])"; }
 is_beyond() { [ "$(flushed_index)" -gt "$1" ]; }
@@ -45,7 +45,7 @@ check "a disk that went back stays alone for longer than return_wait" start_alon
 check "health says why nothing is served" health_says 'WENT_BACK  c1 .* 100 % of the data is unavailable'
 check "and for whom the shards wait" health_says 'WAITING .* start c2'
 check "no byte is read" test -z "$(timeout 3 "$cairn" cat cairn:/f1 2> /dev/null)"
-refuse "the warning cannot simply be cleared" 7 'data-loss' "$cairn" target accept c1
+refuse "the warning cannot simply be cleared" 7 'data-loss' "$cairn" disk accept c1
 cluster_down; mv "$D/c1/data" "$work/wrong"; mv "$work/right" "$D/c1/data"
 check "the right disk is put back" start_alone
 check "and serves" has two 60
@@ -56,7 +56,7 @@ refuse "the other server is known to have the last good copies" 7 'shards with n
 up
 check "with the other server every file is as it was written" has two 60
 check "health still names the disk" health_says 'WENT_BACK  c1 was rolled back to an older state, and'
-check "until an operator has seen that" "$cairn" target accept c1
+check "until an operator has seen that" "$cairn" disk accept c1
 check "then all is well" wait_for 20 "$cairn" health
 
 stop_c2; cluster_down
@@ -69,7 +69,7 @@ up
 check "the late server gives all files back" has two 60
 check "and what was synced without it stays" test "$(for i in $(seq 8); do "$cairn" cat "cairn:/own$i"; done | grep -c own)" = 8
 check "health names the disk" wait_for 20 health_says 'DISK_LACKED  c1'
-"$cairn" target accept c1 > /dev/null
+"$cairn" disk accept c1 > /dev/null
 
 chunks_of() { find "$D/$1"/data/2-* -type f -printf '%f\n' | sort; }
 is_filled() { [ "$(chunks_of c1)" = "$(chunks_of c2)" ]; }
@@ -85,14 +85,14 @@ rm -r "$D"/c2/data/2-*/"$lost".* "$D/c2/data/index"
 up
 check "a disk that went back does not stand in for a chunk that the other has lost" test "$(count_of tri) $(count_of two)" = "59 0"
 rm "$M/f1" && purge_trash
-"$cairn" target accept c1 c2 > /dev/null
+"$cairn" disk accept c1 c2 > /dev/null
 
 write_twice() { write_all thr 60 && stop_c2 && write_all for 60; }
 check "the log follows the label again" back_up_and_write write_twice
 go_back
 cluster_up
 check "without a complete copy nothing is served" wait_for 20 health_says 'WENT_BACK  c1 .* is unavailable'
-check "an operator accepts the loss" "$cairn" target accept c1 --data-loss --yes
+check "an operator accepts the loss" "$cairn" disk accept c1 --data-loss --yes
 check "the newest copies that are left count" has thr 60
 
 wait_for 60 all_copies

@@ -15,7 +15,7 @@ for n in $(seq "${FILES:-40}"); do head -c $((n % 20 ? 9000 + n * 7919 % 600000 
 cp -r "$work/files" "$M" && sync "$M" && sync -f "$D" # through the mount, so that each file has chunks of its own
 says() { "$cairn" "$1" | grep -E "$2"; }
 are_whole() { python3 "$here/rot.py" "$D"; }
-accept_all() { for one in c1 c2 c3 c4; do "$cairn" target accept $one; done; "$cairn" health; }
+accept_all() { for one in c1 c2 c3 c4; do "$cairn" disk accept $one; done; "$cairn" health; }
 
 refuse "a scrub of good disks finds nothing" 0 "c4: all blocks are good" "$cairn" scrub --wait
 check "and raises no alarm" "$cairn" health

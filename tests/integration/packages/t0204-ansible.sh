@@ -147,7 +147,7 @@ check "only the server before it is upgraded" upgraded n1
 check "the metadata was backed up" on n1 sh -c 'ls /var/backups/cairn/*'
 check "the next run refuses while that server is in maintenance" refuses 'in maintenance: n2' upgrade.yml
 on n2 rm /etc/apt/apt.conf.d/99broken
-check "the operator ends the maintenance" on n2 timeout 60 cairn server maintenance n2 --end --wait
+check "the operator ends the maintenance" on n1 timeout 60 cairn server maintenance n2 --off --wait
 check "site.yml changes nothing, though newer packages are offered" is_idle site.yml
 must "the upgrade runs to its end" play upgrade.yml
 check "all hosts have the new packages" upgraded $hosts

@@ -42,7 +42,7 @@ refuse "but makes no keys" 4 "only a server can create keys" "$as" boss client a
 # S27: one that may only watch.
 check "a key that may only watch" add eye --watch
 refuse "it has no other rights besides" 2 "cannot be combined" "$cairn" client add eye2 --watch --admin --cluster "$D"
-for words in status health "server ls" "target ls" "meta ls" "job ls" top "client ls" upgrade; do
+for words in status health "server ls" "disk ls" "meta ls" "job ls" top "client ls" upgrade; do
     check "it may ask: $words" "$as" eye $words
 done
 check "its visits are noted, though it has no session" eval '"$cairn" client ls --cluster "$D" | grep -E "^eye .* s +[0-9]+\.[0-9]"'

@@ -18,7 +18,7 @@ mkdir -p "$work/films" "$work/source/draft" && install -d -o 1001 "$M/team" && "
 make_files 9M "$work"/films/{1,2,3,4}
 refuse "cp meets a quota" 6 "quota" "$cairn" cp -r "$work/films" cairn:/team/
 check "one file has arrived" equal "$(find "$M/team" -type f -size 9M | wc -l)" 1
-written() { "$cairn" target ls -o json | grep -oE '"write_bytes": *[0-9]+' | tr -dc '0-9\n' | awk '{ n += $1 } END { print int(n / 2 / 2^20) }'; }
+written() { "$cairn" disk ls -o json | grep -oE '"write_bytes": *[0-9]+' | tr -dc '0-9\n' | awk '{ n += $1 } END { print int(n / 2 / 2^20) }'; }
 check "and only that was sent" eval 'wait_for 20 eval "[ \$(written) -ge 9 ]" && equal "$(written)" 9'
 make_files 2M "$work"/source/draft/{1..6}
 check "sync removes first where that makes room for all" syncs
@@ -75,9 +75,9 @@ check "it loses its session where it may have written" eval 'echo x >> "$laptop/
 check "and where it may have made files" eval 'wait_for 20 mkdir "$laptop/private/e" && sleep 2 && mkdir "$laptop/private/f" && is_ousted private'
 
 # ---- a disk is drained
-check "a disk is drained" timeout 200 "$cairn" target drain c2.2 --wait
-check "its server gets a maintenance" eval 'timeout 60 "$cairn" server maintenance c2 --wait && timeout 60 "$cairn" server maintenance c2 --end --wait'
-check "and the disk stays drained" eval '"$cairn" target ls | grep "^c2\.2 .*drain"'
+check "a disk is drained" timeout 200 "$cairn" disk drain c2.2 --wait
+check "its server gets a maintenance" eval 'timeout 60 "$cairn" server maintenance c2 --wait && timeout 60 "$cairn" server maintenance c2 --off --wait'
+check "and the disk stays drained" eval '"$cairn" disk ls | grep "^c2\.2 .*drain"'
 
 # ---- a removed file loses its chunks
 mkdir "$M/d" && echo x > "$M/d/f" && sync "$M/d/f" && inode=$(printf %x "$(stat -c %i "$M/d/f")") && rm -r "$M/d" && sync "$M"

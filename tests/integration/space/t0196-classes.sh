@@ -93,8 +93,8 @@ rm -r "$M"/fast/{full,more} "$M/slow/new" && purge_trash
 check "one fast disk is drained" wait_for 60 on n1 cairn disk drain n3.3 --wait --yes
 refuse "the last necessary one is not" 7 "class ssd: .*2" on n1 cairn disk drain n2.3 --yes
 new_disk /mnt/fast/other
-check "its replacement has its class" eval 'on n2 timeout 120 cairn disk replace n2.3 /mnt/fast/other && says "^n2.4 .*ssd$" target ls'
+check "its replacement has its class" eval 'on n2 timeout 120 cairn disk replace n2.3 /mnt/fast/other && says "^n2.4 .*ssd$" disk ls'
 check "the files are whole still" is_whole "$M/fast"
 mkdir -p "$work/n4"/{etc,lib} && chown cairn "$work/n4/lib" && ip address add "$(address n4)/32" dev lo && new_disk /mnt/fast/n4
-check "a server joins with a class" eval 'on n4 cairn join "$line" --address "$(address n4)" --disk /mnt/fast/n4 --class nvme && says "^n4 .*nvme$" target ls'
+check "a server joins with a class" eval 'on n4 cairn join "$line" --address "$(address n4)" --disk /mnt/fast/n4 --class nvme && says "^n4 .*nvme$" disk ls'
 check "the metadata is sound" on n1 cairn fsck

@@ -122,7 +122,7 @@ check "a backup during a cooling" backup during
 check "8+3" eval 'wait $cooling && is_cold c 8.3 && is_whole c'
 check "a server is retired" eval 'timeout 200 "$cairn" server retire c1 --yes && "$cairn" dev remove-chunk c1'
 edit_disks 's/^/#/' c2.2
-check "a dead disk is replaced" eval 'wait_for 30 is_heard 11 && timeout 200 "$cairn" target drain c2.2 --wait --yes && "$cairn" target remove c2.2'
+check "a dead disk is replaced" eval 'wait_for 30 is_heard 11 && timeout 200 "$cairn" disk drain c2.2 --wait --yes && "$cairn" disk remove c2.2'
 touch "$work/stop"
 check "no call has failed" wait $busy
 check "the stripes are whole" eval 'wait_for 60 has_spare 2 && wait_for 60 all_copies && is_whole a && is_whole c'

@@ -99,14 +99,14 @@ def second_disk(e):
     for disk in 'added', 'successor':
         server.format(disk)
         server.mount(disk)
-    e.see_through('target', 'add', server.place('added'), host=server)
+    e.see_through('disk', 'add', server.place('added'), host=server)
     e.hold()
-    e.see_through('target', 'replace', f'{server}.{line_of("added")[1]}', server.place('successor'), host=server, good=(0, NOT_FOUND))
+    e.see_through('disk', 'replace', f'{server}.{line_of("added")[1]}', server.place('successor'), host=server, good=(0, NOT_FOUND))
     server.unmount('added')
     e.hold()
     line = line_of('successor')
-    e.see_through('target', 'drain', f'{server}.{line[1]}', '--yes', '--wait')
-    e.see_through('target', 'remove', f'{server}.{line[1]}', good=(0, NOT_FOUND))
+    e.see_through('disk', 'drain', f'{server}.{line[1]}', '--yes', '--wait')
+    e.see_through('disk', 'remove', f'{server}.{line[1]}', good=(0, NOT_FOUND))
     with open(server.config(CHUNK), 'w') as file:
         file.write(line.string.replace(line[0], ''))
     server.send(CHUNK, signal.SIGHUP)
@@ -146,7 +146,7 @@ def maintenance(e):
         server.end(CHUNK, signal.SIGTERM)
         e.hold()
         server.start(CHUNK)
-    e.insist('server', 'maintenance', server, '--end', good=(0, REFUSED, NOTHING_TO_DO))
+    e.insist('server', 'maintenance', server, '--off', good=(0, REFUSED, NOTHING_TO_DO))
 
 
 def change_key(e):

@@ -114,7 +114,7 @@ def damaged_file():
     cairn('trash', 'purge', mount, '--yes')
     cairn('damage', 'ls')
     for disk in 'c1', 'c2', 'c3', 'c4':
-        cairn('target', 'accept', disk, check=False)
+        cairn('disk', 'accept', disk, check=False)
     is_well('it is deleted')
 
 

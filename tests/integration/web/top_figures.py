@@ -88,7 +88,7 @@ def tool(directory, size=5 << 20):
 
 
 def disks():
-    targets = json.loads(cairn('target', 'ls', '-o', 'json'))
+    targets = json.loads(cairn('disk', 'ls', '-o', 'json'))
     assert sum(t['disk_latency']['count'] for t in targets) >= 16, 'the job has written over 16 MiB, at most 1 MiB at a time'
     assert sum(t['disk_latency']['sum_us'] for t in targets) > 0
 

@@ -49,7 +49,7 @@ for path, methods in api['paths'].items():
     value = json.loads(body) if kind == 'application/json' else body.decode()
     jsonschema.Draft4Validator(strict({**schema, 'components': api['components']})).validate(value)
 
-for name, words in {'status': 'status', 'servers': 'server ls', 'targets': 'target ls', 'jobs': 'job ls', 'clients': 'client ls'}.items():
+for name, words in {'status': 'status', 'servers': 'server ls', 'targets': 'disk ls', 'jobs': 'job ls', 'clients': 'client ls'}.items():
     if len(sys.argv) > 3:
         printed = json.loads(subprocess.check_output([sys.argv[3], *words.split(), '-o', 'json']))
         served = json.loads(get(f'/api/v1/{name}')[2])

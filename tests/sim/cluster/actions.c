@@ -73,12 +73,12 @@ static bool retire_disk(void)
         return false;
     (void)snprintf(name, sizeof name, "%s.%u", server->host->name, drive->number);
     if (!attempt(GOOD | NEEDS_SERVERS | refusal_to_drain(server, drive),
-                 "target drain %s --yes --wait", name)) {
+                 "disk drain %s --yes --wait", name)) {
         activate_server(server->host->name);
         return true;
     }
     site_drop_drive(drive);
-    remove_drained("target", name);
+    remove_drained("disk", name);
     return true;
 }
 
@@ -115,7 +115,7 @@ static bool maintenance(void)
         daemon_start(&server->daemons[CHUNKSERVER]);
     }
     insist(GOOD_OR_REFUSED | EXITS(EXIT_NOTHING) | EXITS(EXIT_NOT_FOUND),
-           "server maintenance %s --end", server->host->name);
+           "server maintenance %s --off", server->host->name);
     return true;
 }
 

@@ -412,8 +412,7 @@ void make_leader(const struct machine *server)
 void lose_drive(struct drive *drive)
 {
     site_drop_drive(drive);
-    insist(GOOD, "target forget %s.%u --data-loss --yes", drive->machine->host->name,
-           drive->number);
+    insist(GOOD, "disk forget %s.%u --data-loss --yes", drive->machine->host->name, drive->number);
 }
 
 bool health_says(const char *text)

@@ -334,7 +334,7 @@ static void full_restarts(void)
                        run_on(site.admin, MINUTE, "cairn health").text);
         for (unsigned i = 0; i < site.server_count; i++)
             if (named >> i & 1)
-                insist(GOOD, "target accept s%u.1", i + 1);
+                insist(GOOD, "disk accept s%u.1", i + 1);
         guilty = blame.is_unnoticed ? guilty : 0;
     }
     /* The one write that a power cut has interrupted may have reached only the damaged disk. */

@@ -51,9 +51,9 @@ static uint64_t deletes_pending(void)
 static void retire(struct drive *drive)
 {
     const char *server = drive->machine->host->name;
-    insist(GOOD, "target drain %s.%u --yes --wait", server, drive->number);
+    insist(GOOD, "disk drain %s.%u --yes --wait", server, drive->number);
     site_drop_drive(drive);
-    insist(GOOD, "target remove %s.%u", server, drive->number);
+    insist(GOOD, "disk remove %s.%u", server, drive->number);
 }
 
 /* The backup has a file and a deleted chunk in a table that is gone, with all its disks. The file
@@ -125,11 +125,11 @@ static void a_dead_class_is_removed(void)
                    numbers[2]);
     insist(GOOD, "storage set cairn:/d --disks default");
     world_sleep_us(10 * SECOND);
-    EXPECT(CAIRN("target forget %s --data-loss --yes", names) == EXIT_REFUSED);
+    EXPECT(CAIRN("disk forget %s --data-loss --yes", names) == EXIT_REFUSED);
     insist(GOOD, "rm cairn:/d/f");
     insist(GOOD, "trash purge cairn:/ --yes");
     AWAIT(!watch.table.shards[layout_of(CLASS_SSD, REPLICAS)]);
-    insist(GOOD, "target remove %s", names);
+    insist(GOOD, "disk remove %s", names);
     expect_sound();
     sample_check(&other);
 }
@@ -222,7 +222,7 @@ static void empty_directory_with_one_replica(void)
     server_returns(server);
     AWAIT(watch_is_whole());
     EXPECT(try_maintenance(server) == EXIT_GOOD);
-    insist(GOOD, "server maintenance %s --end", server->host->name);
+    insist(GOOD, "server maintenance %s --off", server->host->name);
     expect_sound();
 }
 

@@ -508,9 +508,9 @@ static void drains_between_two_restores(void)
     struct places parts = parts_of(s.inode);
     for (const struct place *p = parts.at; p <= parts.at + PARITY; p++) {
         const char *name = p->drive->machine->host->name;
-        if (CAIRN("target drain %s.%u --yes --wait", name, p->drive->number) == EXIT_GOOD) {
+        if (CAIRN("disk drain %s.%u --yes --wait", name, p->drive->number) == EXIT_GOOD) {
             site_drop_drive(p->drive);
-            (void)CAIRN("target remove %s.%u", name, p->drive->number);
+            (void)CAIRN("disk remove %s.%u", name, p->drive->number);
         } else {
             activate_server(name);
         }

@@ -117,7 +117,7 @@ static void disk_is_empty(void)
 static bool have_flushed_beyond(uint64_t index)
 {
     bool have_all = true;
-    json_t *targets = ask("target ls");
+    json_t *targets = ask("disk ls");
     for (size_t i = 0; i < json_array_size(targets); i++)
         have_all &= number_of(json_array_get(targets, i), "flushed_index") > index;
     json_decref(targets);
@@ -148,7 +148,7 @@ static void disk_from_a_backup(void)
         batch_check_if(count < 3, &b);
         if (count == 3) {
             AWAIT(servers_with_problem("WENT_BACK") == 7);
-            insist(GOOD, "target accept s1.1 s2.1 s3.1 --data-loss --yes");
+            insist(GOOD, "disk accept s1.1 s2.1 s3.1 --data-loss --yes");
         }
         expect_healing();
         chunkservers_stop(count, 3);

@@ -278,7 +278,7 @@ static bool cut_in_resync(void)
     const struct drive *drive = any_drive(server);
     if (drive_count(server) == 1 && site.server_count <= site.replicas_max)
         (void)site_add_drive(server);
-    (void)attempt(GOOD | EXITS(EXIT_REFUSED) | EXITS(EXIT_NOT_FOUND), "target drain %s.%u --yes",
+    (void)attempt(GOOD | EXITS(EXIT_REFUSED) | EXITS(EXIT_NOT_FOUND), "disk drain %s.%u --yes",
                   server->host->name, drive->number);
     bool has_cut = cut_in_next_copy();
     world_sleep_us(has_cut ? 15 * SECOND : 0);
@@ -452,7 +452,7 @@ static bool disk_dies(void)
         (void)site_add_drive_of(server, disk_class);
     else if (world_one_in(2))
         (void)site_add_drive(server);
-    bury("target", name);
+    bury("disk", name);
     return true;
 }
 

@@ -40,7 +40,7 @@ uint64_t number_of(const json_t *object, const char *key);
 bool is_running_job(const json_t *job);
 /* Changes course after a drain: the job goes, and the server is filled again. */
 void activate_server(const char *server);
-/* Removes a "server" or a "target" that was drained, and is gone. While chunks are lost, the leader
+/* Removes a "server" or a "disk" that was drained, and is gone. While chunks are lost, the leader
  * refuses that (D32), and the operator must forget it. */
 void remove_drained(const char *what, const char *name);
 

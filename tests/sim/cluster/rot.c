@@ -391,7 +391,7 @@ bool rot_alone(void)
         (void)site_add_server(1);
     outnumber(away, count);
     world_sleep_us(5 * SECOND);
-    (void)attempt(GOOD | EXITS(EXIT_REFUSED), "target drain %s.%u --yes --accept-degraded",
+    (void)attempt(GOOD | EXITS(EXIT_REFUSED), "disk drain %s.%u --yes --accept-degraded",
                   v.host->name, drive_number_of(&v));
     for (unsigned i = 0; i < count; i++) /* a shard moves only when it is whole */
         (void)attempt(GOOD | EXITS(EXIT_REFUSED), "server drain %s --yes --accept-degraded",

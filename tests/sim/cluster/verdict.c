@@ -87,7 +87,7 @@ static void forget_gone_targets(void)
     for (unsigned i = 0; i < watch.table.target_count; i++) {
         const struct target *t = &watch.table.targets[i];
         if (!watch_drive_of(t))
-            (void)CAIRN("target forget %s --data-loss --yes", t->name);
+            (void)CAIRN("disk forget %s --data-loss --yes", t->name);
     }
 }
 

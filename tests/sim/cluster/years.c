@@ -110,8 +110,8 @@ static void replace_disk(void)
     site_drop_drive(drive);
     years.removed_disks++;
     (void)site_add_drive(server);
-    insist(GOOD, "target drain %s --yes --wait", name);
-    remove_drained("target", name);
+    insist(GOOD, "disk drain %s --yes --wait", name);
+    remove_drained("disk", name);
 }
 
 static void replace_server(void)

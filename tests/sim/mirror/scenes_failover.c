@@ -40,7 +40,7 @@ static void no_failover(void)
     world_sleep_us(MINUTE);
     service_stop(now.standby);
     EXPECT(cairn_at(now.primary, MINUTE, "health") != 0 && strstr(said, "MIRROR_SPLIT"));
-    insist_at(now.standby, "mirror end");
+    insist_at(now.standby, "mirror off");
     insist_at(now.standby, "health");
 }
 

@@ -22,7 +22,7 @@ static const struct command status_row = {
                 {"watch", 'w', OPTION_MAYBE, "SECONDS", ""},
                 {"ask", 0, OPTION_VALUE, "HOST:PORT,...", ""},
                 {"long", 'l', OPTION_SWITCH, NULL, ""},
-                {"off", 0, OPTION_SWITCH, NULL, "", "end"}},
+                {"off", 0, OPTION_SWITCH, NULL, ""}},
     .conflicts = {{"off", "ask output"}},
 };
 
@@ -138,9 +138,9 @@ static void a_second_list_is_refused(void)
 
 static void idle_options_are_refused(void)
 {
-    CU_ASSERT_EQUAL(PARSE(commands[0], "--end", "-l", "-o", "table"), 0);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--off", "-l", "-o", "table"), 0);
     CU_ASSERT_TRUE(option_given(&got, "off"));
-    CU_ASSERT_EQUAL(PARSE(commands[0], "--end", "-o", "json"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--off", "-o", "json"), -ERR_CONFIG);
     CU_ASSERT_EQUAL(PARSE(commands[0], "--ask", "a:1", "--off"), -ERR_CONFIG);
     CU_ASSERT_STRING_EQUAL(why.text, "--ask has no effect with --off; omit it");
     CU_ASSERT_EQUAL(PARSE(commands[0], "--ask", "a:1", "--ask=a:1"), 0);

@@ -63,7 +63,7 @@ def disk_problems(disks, in_use):
         elif not os.path.ismount(os.path.realpath(disk)) or os.stat(disk).st_dev == os.stat('/').st_dev:
             yield f'no disk is mounted at {disk}. Mount the disk, also in /etc/fstab.'
         elif data_directory(disk) in in_use:
-            yield f'{disk} belongs to the cluster, but has no data. For a new disk, run `cairn target replace`.'
+            yield f'{disk} belongs to the cluster, but has no data. For a new disk, run `cairn disk replace`.'
         elif os.stat(disk).st_dev in devices:
             yield f'{disk} is on the same file system as {devices[os.stat(disk).st_dev]}. List each disk once.'
         else:

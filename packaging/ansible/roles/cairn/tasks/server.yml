@@ -13,8 +13,7 @@
     cairn_join_command: "{{ ['cairn', 'join', '-'] + cairn_server_options }}"
   when: not cairn_state.is_joined and not (cairn_runs_init and inventory_hostname == cairn_contact)
 
-# All releases know `cairn target`, the older name of `cairn disk`.
 - name: Add the new disks
   ansible.builtin.command:
-    argv: "{{ ['cairn', 'target', 'add', item] + cairn_class_options }}"
+    argv: "{{ ['cairn', 'disk', 'add', item] + cairn_class_options }}"
   loop: "{{ cairn_state.new_disks if cairn_state.is_joined else [] }}"

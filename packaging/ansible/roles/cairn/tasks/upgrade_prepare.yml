@@ -34,7 +34,7 @@
         that: cairn_absent | length == 0
         fail_msg: >-
           These servers are down or in maintenance: {{ cairn_absent | join(', ') }}. Repair or retire
-          them. To end a maintenance, run `cairn server maintenance NAME --end --wait`.
+          them. To end a maintenance, run `cairn server maintenance NAME --off --wait`.
         quiet: true
       vars:
         cairn_status: "{{ cairn_answers.results[0].stdout | from_json }}"

@@ -20,4 +20,4 @@
 
     - name: End the maintenance when the server is back and in sync
       ansible.builtin.command:
-        argv: "{{ cairn_maintenance + ['--end', '--wait'] }}"
+        argv: "{{ cairn_maintenance + ['--off', '--wait'] }}"
