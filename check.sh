@@ -1,15 +1,16 @@
 #!/bin/bash
-# Builds Cairn and tests it. Needs Debian 12 and root (missing packages are installed).
+# Builds Cairn and tests it. Needs Debian 12 and root (missing packages are installed), and micromamba for three linters.
 #   ./check.sh          in minutes, with sanitizers: lint, unit tests, a slice of each simulator, three real clusters
 #   ./check.sh full     more of each; other clusters and changed plants in turn; clang-tidy where something has changed
 #   ./check.sh kernels  the mount's tests on Linux 5.10, 6.1 and 6.12, in virtual machines; after a change in fuse/ or client/
-#   ./check.sh release  all clusters and files; each seed that has ever failed; packages, upgrades, fuzzers
+#   ./check.sh release  all clusters without packages, whole unit tests and small simulators, fuzzers. It records that the sources
+#                       can be released, if this has passed within a day: ./check.sh soak storms packages kernels threads analysis
 #   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
-#   ./check.sh soak     for hours: new seeds, many rounds, and all plants. It resumes where it stopped; MINUTES= limits it
+#   ./check.sh soak     those five parts; then for hours new seeds, many rounds, and all plants. It resumes; MINUTES= limits it
 #   ./check.sh mutants  for hours: whether the tests catch 200 one-line changes of the code that guards data; SEED=, COUNT=, SUBJECT=
 #   ./check.sh commits  each commit that is not yet pushed builds; BASE= names another start
 #   ./check.sh coverage which lines the unit tests and the simulators run, by directory
-# Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
+# Words behind that choose parts (such as lint, unit, sim, integration, plants), subjects (the directories of
 # tests/integration) or tests: ./check.sh full sharing t0003
 # A job that has passed with the same inputs does not run again, unless AGAIN=1.
 # CAIRN_BUILD=DIRECTORY tests a build that is there: nothing is installed or built.
@@ -33,15 +34,15 @@ export ASAN_OPTIONS=detect_leaks=1:abort_on_error=1 UBSAN_OPTIONS=print_stacktra
 export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 
 case $check in
-quick) parts="lint sim unit integration" ;;
-full) parts="lint integration unit analysis sim plants" ;;
+quick) parts="lint sim storms unit integration" ;;
+full) parts="lint integration unit threads analysis sim storms plants" ;;
 kernels) parts="kernels" ;;
-release) parts="lint kernels integration unit analysis fuzz sim" ;;
+release) parts="lint fuzz integration unit sim storms" ;;
 ports) parts="integration" ;;
-soak) parts="soak integration analysis fuzz plants" ;;
+soak) parts="kernels integration threads storms analysis soak fuzz plants" ;;
 mutants) parts="mutants" ;;
 commits) parts="commits" ;;
-coverage) parts="sim unit coverage"; export AGAIN=1 ;;
+coverage) parts="sim storms unit coverage"; export AGAIN=1 ;;
 esac
 # With words, the counts add to those of the last run.
 [ "$check/${words[*]}" != coverage/ ] || [ ! -d "$asan" ] || find "$asan" -name '*.gcda' -delete

@@ -33,23 +33,24 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       # ThreadSanitizer does not support more random bits in addresses.
       - run: echo 28 > /proc/sys/vm/mmap_rnd_bits
-      # Debian 12 has no GCC 16. Also, t0146 needs a newer rclone than Debian's, and t0237 needs Kubernetes.
+      # Debian 12 has no GCC 16. Also, three linters, the rclone of t0146 and the Kubernetes of t0237 come from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
       - run: sh packaging/install-gcc.sh
-      - if: env.CHECK != 'soak'
-        run: ./check.sh $CHECK
-      - if: github.event_name == 'pull_request'
-        run: BASE=${{ github.event.pull_request.base.sha }} ./check.sh commits
-
-      # One night is too short for all jobs. The record lets the next night begin with those that have waited longest.
-      - if: env.CHECK == 'soak'
+      # `release` needs the record of a recent `soak`. And one night is too short for all jobs of `soak`: the record lets the next night
+      # begin with those that have waited longest.
+      - if: env.CHECK == 'soak' || env.CHECK == 'release'
         uses: actions/cache/restore@v4
         with:
           path: build/soak-record.json
           key: soak-${{ github.run_id }}
           restore-keys: soak-
+      - if: env.CHECK != 'soak'
+        run: ./check.sh $CHECK
+      - if: github.event_name == 'pull_request'
+        run: BASE=${{ github.event.pull_request.base.sha }} ./check.sh commits
+
       # Each night has new seeds, also without a new commit. Status 3: nothing has failed, but some jobs have not begun.
       - if: env.CHECK == 'soak'
         run: MINUTES=240 FIRST_SEED=$((GITHUB_RUN_NUMBER * 1000)) ./check.sh soak || [ $? = 3 ]

@@ -71,7 +71,6 @@ void chain_destroy(struct chain *c)
         return;
     CHECK_OBJ(c, CHAIN_MAGIC);
     struct chain_work_list sink = {0};
-    // cppcheck-suppress autoVariables ; c itself is freed below
     c->work = &sink;
     MAP_EACH(e, &c->shards)
         shard_free(c, e->value);

@@ -75,7 +75,6 @@ int address_list_read(const char *path, struct address_list *ret_list, struct er
     (void)close(fd);
     if (error != 0) /* a part of the text could end within an address */
         return err_set(ERR_IO, why, "%s: %s", path, strerror(error));
-    // cppcheck-suppress arrayIndexOutOfBoundsCond ; EFBIG has returned
     text[size] = 0;
     return address_list_parse(text, ret_list, why);
 }

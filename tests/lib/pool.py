@@ -13,12 +13,13 @@ A job is a line with tabs between these fields:
     stamp      empty, or a hash of the job's own source. Then it takes turns with others; see pool_budget.py
     command    a field for each word
 
-A WORD chooses a part or a subject, or else the jobs that have it in their name. Those take no turns.
+A WORD chooses a part, or else a subject, or else the jobs that have it in their name. Those take no turns.
 A job that fails without a "not ok" line, runs over its limit, or prints no "ok" line counts as one failure.
 
 DIRECTORY gets check.log, the record of passes, and CHECK-times.txt with the seconds of each job.
 The whole output of each job that fails stays in DIRECTORY/failures.
 Only a `release` in which each job has run and passed writes its times to the tree, with a hash of the sources.
+That also needs recent passes of `soak`; see pool_soak.py.
 AGAIN=1 runs jobs that have passed, too. With MINUTES= no job begins after that time.
 The exit status is 0 if all has passed, 3 if nothing has failed but jobs have not begun, and else 1.
 """
@@ -36,6 +37,7 @@ from pool_budget import Budgets, Turn
 from pool_inputs import VERDICT, Inputs, test_settings
 from pool_job import CORES, QUEUES, Job, terminate
 from pool_record import Record
+from pool_soak import RELEASE_NEEDS, pass_lines, present_commit, record_parts, refusal
 
 PASSED, FAILED, UNFINISHED = 0, 1, 3
 
@@ -53,9 +55,9 @@ class Pool:
         self.passed_count, self.failed, self.skipped = 0, [], []
 
     def place(self, job):
-        """Jobs that take turns come last: the changed ones, and then those that have waited longest, as do the tests of a soak."""
+        """Jobs that take turns come last: the changed ones, and then those that have waited longest, as do the searches of a soak."""
         entry = self.record.of(job)
-        if job.stamp or (self.check == 'soak' and job.part != 'build'):
+        if job.stamp or (self.check == 'soak' and job.part not in ('build', *RELEASE_NEEDS)):
             return 1, entry.get('stamp') == job.stamp, entry.get('ended_s', 0)
         return 0, False, 0
 
@@ -147,7 +149,7 @@ class Pool:
             self.keep_failure(job, lines)
         # A skip proves nothing. Nor does a run whose inputs have changed under it.
         if (skipped and not failed) or self.inputs.of_job(job) != job.hash:
-            job.hash = None
+            job.hash, job.is_doubtful = None, True
         if job.stamp and job.is_good:
             self.turn.passed(job)
         self.record.add(job, passed_count)
@@ -205,20 +207,22 @@ class Pool:
     def is_one_green_run(self):
         return all(job.is_good and job.has_run and not self.record.result(job).get('is_flaky') for job in self.jobs.values()) and not self.skipped
 
-    def write_times(self, path, words, sources=None):
+    def write_times(self, path, words, notes):
         with open(path, 'w') as file:
-            print(f'# {" ".join([self.check, *words])}: {self.now_s():.0f} s on {CORES} cores. Seconds of wall time and of CPU for each job.\n'
-                  + (f'# sources {sources}' if sources else '# A job with * has passed in an earlier run, and has the figures of that run.'),
-                  file=file)
+            print(f'# {" ".join([self.check, *words])}: {self.now_s():.0f} s on {CORES} cores. Seconds of wall time and of CPU for each job.',
+                  *notes, sep='\n', file=file)
             for name, job in sorted(self.jobs.items()):
                 if job.is_good:
                     print(f'{job.wall_s:7.1f} {job.cpu_s:7.1f} {"*" if job.has_passed_before() else " "} {name}', file=file)
 
-    def record_verdict(self, sources):
-        """`sources` is their hash from the start of the run."""
+    def record_verdict(self, sources, soak):
+        """`sources` is their hash from the start of the run, and `soak` the record of that check."""
         settings = test_settings()
         if self.is_one_green_run() and sources == Inputs().of_sources() and not settings:
-            self.write_times(VERDICT, [], sources)
+            if why := refusal(soak):
+                self.say(f'This run does not count for a release: {why}')
+                return
+            self.write_times(VERDICT, [], [f'# sources {sources}', *pass_lines(soak)])
             self.say(f'These sources can be released: {VERDICT} records it')
             return
         self.say('This run does not count for a release: ' +
@@ -227,6 +231,13 @@ class Pool:
         if not all(job.is_good for job in self.jobs.values() if job.has_run) and os.path.exists(VERDICT):
             verdict = pathlib.Path(VERDICT)
             verdict.write_text(verdict.read_text().replace(f'# sources {sources}\n', '# A later run of these sources has failed.\n'))
+
+    def record_soak(self, all_jobs, commit):
+        """A failure has already revoked the pass of its part."""
+        if settings := test_settings() + ['CAIRN_BUILD'] * ('CAIRN_BUILD' in os.environ):
+            self.say(f'This run does not count for a release: the tests read {", ".join(settings)} from the environment')
+        elif parts := record_parts(self.record, all_jobs, commit):
+            self.say(f'Recorded as passed at {commit}: {", ".join(parts)}')
 
     def report(self, has_budget):
         """Returns the exit status."""
@@ -258,7 +269,8 @@ def choose(jobs, words):
     groups = {group for job in jobs for group in job.groups}
     names = set() if words else {job.name for job in jobs if job.part != 'build'}
     for word in words:
-        named = {job.name for job in jobs if word in (job.groups if word in groups else job.name)}
+        named = ({job.name for job in jobs if word == job.part} or
+                 {job.name for job in jobs if word in (job.groups if word in groups else job.name)})
         if not named:
             sys.exit(f'no part, subject or test of this check is called {word}; try {", ".join(sorted(groups))}')
         names |= named
@@ -274,11 +286,16 @@ def main():
     if len(sys.argv) < 4:
         sys.exit(__doc__)
     directory, budgets, check, *words = sys.argv[1:]
-    jobs = choose([Job(line) for line in sys.stdin], words)
-    # Soak is there to try new seeds. So no pass of another check counts for it, and its own count only until it is through.
-    record = Record(f'{directory}/{"soak" if check == "soak" else "check"}-record.json')
+    all_jobs = [Job(line) for line in sys.stdin]
+    jobs = choose(all_jobs, words)
+    soak_path = f'{directory}/soak-record.json'
+    is_release = check == 'release' and not words and 'CAIRN_BUILD' not in os.environ
+    if is_release and (why := refusal(Record(soak_path))):
+        print(f'# This run will not count for a release: {why}', flush=True)
+    # Soak is there to try new seeds. So no pass of another check counts for it, and those of its searches count only until it is through.
+    record = Record(soak_path if check == 'soak' else f'{directory}/check-record.json')
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    sources = Inputs().of_sources()
+    sources, commit = Inputs().of_sources(), present_commit()
     with open(f'{directory}/check.log', 'w') as log:
         pool = Pool(check, jobs, log, record, Budgets(budgets, check))
         try:
@@ -286,12 +303,14 @@ def main():
         except KeyboardInterrupt:
             pool.stop()
             sys.exit(130)
-        pool.write_times(f'{directory}/{check}-times.txt', words)
-        if check == 'release' and not words and 'CAIRN_BUILD' not in os.environ:
-            pool.record_verdict(sources)
+        pool.write_times(f'{directory}/{check}-times.txt', words, ['# A job with * has passed in an earlier run, and has the figures of that run.'])
+        if is_release:
+            pool.record_verdict(sources, Record(soak_path))
+        if check == 'soak':
+            pool.record_soak(all_jobs, commit)
         status = pool.report(has_budget=not words)
     if status == PASSED and check == 'soak':
-        record.forget(jobs)
+        record.forget(job for job in jobs if job.part not in RELEASE_NEEDS)
     sys.exit(status)
 
 

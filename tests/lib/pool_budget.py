@@ -58,7 +58,7 @@ class Turn:
         return self.record.of(job).get('is_good') is False
 
     def cpu_s(self, job):
-        unknown_s = UNKNOWN_CPU_S if job.queue == 'clusters' else UNKNOWN_COMPUTING_S
+        unknown_s = UNKNOWN_CPU_S if job.queue in ('clusters', 'sleeps') else UNKNOWN_COMPUTING_S
         return job.cpu_s if job.is_good is not None else self.record.of(job).get('cpu_s', unknown_s)
 
     def fits(self, job, others, now_s):

@@ -19,7 +19,7 @@ import re
 import subprocess
 
 # Each variable of the environment counts, but for those of the terminal and the login, and the runner's own.
-IGNORED_VARIABLES = re.compile(r'_|PWD|OLDPWD|SHLVL|COLUMNS|LINES|WINDOWID|DISPLAY|STY|(SSH|TMUX|XDG_SESSION|DBUS).*|MINUTES|AGAIN')
+IGNORED_VARIABLES = re.compile(r'_|PWD|OLDPWD|SHLVL|COLUMNS|LINES|WINDOWID|DISPLAY|STY|(SSH|TMUX|XDG_SESSION|DBUS).*|MINUTES|AGAIN|FIRST_SEED')
 NO_SETTINGS = re.compile(r'CAIRN_.*|.*SAN_OPTIONS|AGAIN|HOME|PATH|PWD|TMPDIR|LANG|TERM|USER')
 # The installed packages stand for all programs, libraries and headers of the system.
 COMMON_FILES = ['/var/lib/dpkg/status', os.path.join(os.path.dirname(os.path.abspath(__file__)), 'pool_job.py')]

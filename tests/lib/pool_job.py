@@ -16,10 +16,11 @@ CORES = len(os.sched_getaffinity(0))
 # Tests with leases and elections fail when they get no processor. So all that only computes runs in the time that they leave.
 Queue = collections.namedtuple('Queue', 'width nice has_clock avoids')
 QUEUES = {
-    'builds': Queue(1, 5, False, {'clusters', 'installs', 'emulates'}),
-    'installs': Queue(1, 0, True, {'clusters', 'builds', 'emulates'}),
-    'emulates': Queue(CORES, 0, True, {'builds', 'installs', 'clusters'}),  # a virtual machine uses a whole core
+    'builds': Queue(1, 5, False, {'clusters', 'sleeps', 'installs', 'emulates'}),
+    'installs': Queue(1, 0, True, {'clusters', 'sleeps', 'builds', 'emulates'}),
+    'emulates': Queue(CORES, 0, True, {'builds', 'installs', 'clusters', 'sleeps'}),  # a virtual machine uses a whole core
     'clusters': Queue(CORES * 3 // 2, 0, True, {'builds', 'installs', 'emulates'}),  # a script waits for most of its time
+    'sleeps': Queue(CORES, 0, True, {'builds', 'installs', 'emulates'}),  # clusters that need about a fifth of a core
     'waits': Queue(3 * CORES, 0, True, set()),
     'computes': Queue(CORES, 19, False, set()),
 }
@@ -37,6 +38,7 @@ class Job:
         self.limit_s, self.needs, self.inputs = int(limit), needs.split(), inputs.split()
         self.hash = None  # also if its inputs are unknown
         self.has_run = self.is_interrupted = False
+        self.is_doubtful = False  # it has skipped a test, or its inputs have changed under it
         self.is_good = None  # until it has ended
         self.begun_s = self.wall_s = self.cpu_s = 0
 

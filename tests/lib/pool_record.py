@@ -1,4 +1,5 @@
-"""What pool.py remembers between its runs: which hashes have passed or failed, what each job costs, and whose turn it is."""
+"""What pool.py remembers between its runs: which hashes have passed or failed, what each job costs, whose turn it is, and when each part of a
+soak has passed."""
 import json
 import os
 import time
@@ -18,10 +19,11 @@ class Record:
             saved = {}
         self.jobs = saved.get('jobs', {})
         self.turn = saved.get('turn', {})
+        self.parts = saved.get('parts', {})  # see pool_soak.py
 
     def save(self):
         with open(f'{self.path}.new', 'w') as file:
-            file.write(json.dumps({'jobs': self.jobs, 'turn': self.turn}))
+            file.write(json.dumps({'jobs': self.jobs, 'turn': self.turn, 'parts': self.parts}))
         os.replace(f'{self.path}.new', self.path)
 
     def of(self, job):
@@ -35,6 +37,8 @@ class Record:
     def add(self, job, test_count):
         entry, before = self.of(job), self.result(job)
         entry.update(ended_s=time.time(), wall_s=job.wall_s, cpu_s=job.cpu_s, is_good=job.is_good)
+        if not job.is_good:
+            self.parts.pop(job.part, None)
         if job.hash:
             is_flaky = bool(before) and (before['is_flaky'] or before['is_good'] != job.is_good)
             entry['hashes'].pop(job.hash, None)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """pool.py runs each job whose inputs have changed, and no other. It tells of flaky jobs, and keeps limits, queues and budgets."""
+import json
 import os
 import pathlib
 import subprocess
@@ -8,6 +9,7 @@ import tempfile
 import traceback
 
 POOL = pathlib.Path(__file__).resolve().with_name('pool.py')
+SOAK_PARTS = 'storms', 'packages', 'kernels', 'threads', 'analysis'
 TESTS = []
 test = TESTS.append
 
@@ -35,6 +37,12 @@ class Tree:
         command = f'echo {name} >> {self.out}/ran; {script}'
         self.jobs.append(lambda: '\t'.join([f'{part}/{name}', queue, str(limit), '', inputs, turn and (self.top / turn).read_text(),
                                             'sh', '-c', command]))
+
+    def add_soak_parts(self):
+        """Each has the jobs a and b, and b passes unless its file has grown."""
+        for part in SOAK_PARTS:
+            self.job('a', 'a', part=part)
+            self.job('b', 'b', '! grep -q xx b && echo ok it' if part == 'kernels' else 'echo ok it', part=part)
 
     def run(self, *words, check='full', **settings):
         """Returns the names of the jobs that have run, sorted and joined."""
@@ -101,6 +109,9 @@ def only_one_green_run_counts_for_a_release(t):
 
     verdict = t.top / 'tests/parts/release-times.txt'
     verdict.parent.mkdir(parents=True)
+    t.add_soak_parts()
+    t.run(check='soak')
+    t.jobs = []
     t.job('a', 'a')
     t.job('b', 'b', 'grep -q xx b && echo ok it')
     assert t.run(check='release') == 'ab' and not is_recorded()
@@ -115,6 +126,35 @@ def only_one_green_run_counts_for_a_release(t):
     assert t.run(check='release') == 'c' and not is_recorded()
     t.change('lib')
     assert not is_recorded()
+
+
+@test
+def a_release_needs_each_part_of_a_recent_soak(t):
+    def lacks():
+        t.run(check='release', AGAIN='1')
+        return t.said.rpartition('run: ./check.sh soak ')[2].split('\n')[0] if 'can be released' not in t.said else None
+
+    verdict, record = t.top / 'tests/parts/release-times.txt', t.out / 'soak-record.json'
+    verdict.parent.mkdir(parents=True)
+    t.add_soak_parts()
+    t.job('packages/c', 'a', part='long')
+    assert lacks() == ' '.join(SOAK_PARTS) and not verdict.exists()
+    assert t.run('packages', 'storms', 'threads/a', check='soak') == 'aaabb' and lacks() == 'kernels threads analysis'
+    assert t.run('analysis', check='soak', CAIRN_BUILD='x') == 'ab' and lacks() == 'kernels threads analysis'
+    assert t.run(*SOAK_PARTS, check='soak') == 'aabbb' and lacks() is None and '# soak kernels passed at ' in verdict.read_text()
+    saved = json.loads(record.read_text())
+    saved['parts']['storms']['passed_s'] -= 25 * 3600
+    record.write_text(json.dumps(saved))
+    assert lacks() == 'storms'
+    assert t.run('storms', check='soak') == '' and lacks() is None
+    t.change('b')
+    assert t.run('kernels/b', check='soak') == 'b' and not t.is_green
+    (t.top / 'b').write_text('x')
+    assert lacks() == 'kernels'
+    t.job('c', 'a', 'echo "ok it # skipped: no root"', part='kernels')
+    t.run('kernels', check='soak')
+    t.jobs.pop()
+    assert lacks() == 'kernels'
 
 
 @test

@@ -9,12 +9,17 @@ full="t0094 t0200 t0005 t0035 t0040 t0031 t0049 t0202"
 ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0212 t0220 t0221 t0222 t0223 t0225"
 # Only `soak` runs these, or a check that names them.
 long="t0173"
-# These run under ASan. The others run on the release build, and in `soak` under ASan.
+# These run under ASan. The others run on the release build, and in `soak` under ASan, except for those of packages.
 sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
-# These run under TSan, whose build costs too much for `full`, unless that names them.
+# These run under TSan, whose build costs too much for any check but `soak`, unless that names them.
 threaded="t0260"
 # These begin first, so that none of them is left alone at the end.
-longest="t0145 t0144 t0093 t0094 t0204 t0237 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
+longest="t0145 t0144 t0093 t0204 t0237 t0149 t0050 t0091 t0239"
+times=$(grep ' integration/' tests/parts/release-times.txt | grep -v /packages/ | sed 's|integration/.*/||; s/-.*//') # wall, CPU, number
+longest+=" $(sort -rn <<< "$times" | awk '{ print $3 }')"
+# The scripts that leave the processors most idle get a queue of their own, and its share of the time: see pool_job.py.
+sleepy=$(awk '{ print $2 / ($1 + 0.1), $0 }' <<< "$times" | sort -g |
+    awk '{ before[$4] = all; all += $2 } END { for (number in before) if (before[number] < 0.4 * all) print number }')
 
 # The code that the scripts of a subject test most.
 declare -A code_of=(
@@ -38,7 +43,7 @@ for subject in "${!code_of[@]}"; do
     code_hash[$subject]=$(sort <<< "$sums" | cksum)
 done
 
-scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
+scripts() { for number in "$@"; do compgen -G "tests/integration/*/$number*.sh" | sort; done; }
 in_order() {
     if [ "$check/${words[*]}" = full/ ]; then
         # The order of the first turn in a fresh clone: changed scripts, those of changed code, and then the others, in an order that
@@ -57,17 +62,20 @@ in_order() {
 
 for script in $(in_order | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh) subject=$(subject_of "$script")
-    number=${name%%-*} queue=clusters limit=900 own_hash= settings=() isolate=(tests/lib/own_network.sh)
+    group=integration/$subject number=${name%%-*} queue=clusters limit=900 own_hash= settings=() isolate=(tests/lib/own_network.sh)
     [ "$subject" != kernels ] || continue # kernels.sh has these
     [ "$check" != quick ] || [[ $quick = *$number* ]] || continue
     if [ "$check" = ports ]; then [[ $ports = *$number* ]]; else [[ $ports != *$number* ]]; fi || continue
     [[ $long != *$number* || $check = soak || " ${words[*]}" = *" $number"* ]] || continue
-    [[ $threaded != *$number* || $check != full || " ${words[*]}" = *" $number"* ]] || continue
+    [[ $threaded != *$number* || $check = soak || " ${words[*]}" = *" $number"* ]] || continue
     # LMDB reads past a damaged page, and ASan ends it. The long form has the release build.
     [ "$check/$number" != soak/t0101 ] || continue
-    if [ "$check/$subject" = full/packages ]; then # only by name: they take long
+    if [[ $check/$subject = @(full|release)/packages ]]; then # only by name: they take long
         [[ " ${words[*]} " = *" "@(packages|$number|$name)" "* ]] || continue
     fi
+    [ "$check/$subject" != soak/packages ] || group=packages
+    [[ $check != soak || $threaded != *$number* ]] || group=threads
+    [[ $check != @(full|release) || $sleepy != *$number* ]] || queue=sleeps
     if [ "$check/${words[*]}" = full/ ]; then
         [[ "$quick $full" = *$number* ]] || own_hash="$(cksum < "$script") ${code_hash[$subject]:-}"
     fi
@@ -79,14 +87,13 @@ for script in $(in_order | awk '!seen[$0]++'); do
         directory=$asan needs=build/asan programs=$(programs_of "$asan")
     elif [[ $threaded = *$number* ]]; then
         directory=$out/tsan needs=build/tsan-programs programs=$(echo "$out"/tsan/{metaserver,chunkserver,fuse,tools})
-    elif [[ $sanitized = *$number* ]] || [ "$check" = soak ]; then
+    elif [[ $sanitized = *$number* || $check/$group = soak/integration/* ]]; then
         directory=$asan needs="build/asan-tests build/release-tests" programs="$(script_programs_of "$asan") $(script_programs_of "$release")"
     else
         directory=$release needs=build/release-tests programs=$(script_programs_of "$release")
     fi
     case $name in
     t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-* | t022[0-35]-* | t023[69]-*) # they download, and have networks for what they install
-        [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")
         programs+=" ${CAIRN_DEBS:+$(realpath "$CAIRN_DEBS"/*.deb | tr '\n' ' ')} ${DEBIAN_TREE:+$(realpath "$DEBIAN_TREE")/var/lib/dpkg/status}" ;;&
@@ -101,9 +108,9 @@ for script in $(in_order | awk '!seen[$0]++'); do
     t0236-*) needs+=" build/linux-6.1" settings+=("CAIRN_KERNEL=$out/linux-6.1") ;;
     t0203-*) needs="build/packages build/tree" ;;
     t0237-*) # it downloads, and then makes a network of its own
-        [ "$check" != soak ] || continue
         queue=emulates needs="build/release build/linux-6.1" isolate=(unshare --mount --propagation slave) settings=("CAIRN_KERNEL=$out/linux-6.1") ;;
     esac
-    stamp=$own_hash job "integration/$subject/$name" $queue $limit "$needs" "$(script_inputs "$script") $programs" \
+    [[ $group = integration/* ]] || settings+=(CAIRN_DEFAULT_SEED=1) # a release needs these, so they draw no seed
+    stamp=$own_hash job "$group/$name" $queue $limit "$needs" "$(script_inputs "$script") $programs" \
         env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
 done

@@ -20,7 +20,7 @@ unit_on_kernel() { # "VERSION..." PROGRAM WORD...
 }
 all="5.10 6.1 6.12"
 
-if [ "$check" = release ]; then # what does not fit into the 15 minutes of `kernels`
+if [ "$check" = soak ]; then # what does not fit into the 15 minutes of `kernels`
     on_kernel 6.1 t0054 CYCLES=100 LEADERS=1 TRANSACTIONS=15 CAIRN_SLOWNESS=2
     on_kernel "5.10 6.12" t0235
     on_kernel 6.1 t0063

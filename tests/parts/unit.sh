@@ -1,4 +1,4 @@
-# Unit tests of every room under ASan and UBSan. The longer checks add the rooms with threads under TSan. Sourced by check.sh.
+# Unit tests of every room under ASan and UBSan. Sourced by check.sh.
 # Exhaustive and random tests do this share of their work: see tap_scaled in tests/lib/tap.h.
 declare -A percents=([quick]=10 [coverage]=10 [full]=30)
 # These take seconds each to reach a fixed limit, so they have no smaller form. The quick check leaves them to the others.
@@ -22,12 +22,3 @@ for program in $(grep -E "$longest" <<< "$programs") $(grep -vE "$longest" <<< "
         unit "$program" tests/lib/own_network.sh "$asan/$program" "${suites[@]}"
     fi
 done
-if [[ $check = @(full|release) ]] && [ -z "${CAIRN_BUILD:-}" ]; then
-    tsan() {
-        job "unit/$(subject_of "$1")/${1##*/} under TSan" waits 900 build/tsan "$out/tsan/tests/unit/$1 tests/lib/own_network.sh" \
-            tests/lib/own_network.sh "$out/tsan/tests/unit/$1" "${@:2}"
-    }
-    tsan common/net/test-common-net-timed
-    tsan chunkserver/store/test-chunkserver-store-timed threads
-    tsan metaserver/test-metaserver-queries
-fi

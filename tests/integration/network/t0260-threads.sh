@@ -1,6 +1,6 @@
 #!/bin/bash
 # B25, L79: while workers move bulk data, a chunkserver is killed, another mount overwrites a file that is being read, and the mount is
-# handed over. No byte is wrong. `./check.sh release` runs it on programs with ThreadSanitizer, which must report nothing.
+# handed over. No byte is wrong. `./check.sh soak threads` runs it on programs with ThreadSanitizer, which must report nothing.
 # With random addresses, the range that ThreadSanitizer allows often has no room for the mapping of the database.
 [ -n "${HAS_FIXED_ADDRESSES:-}" ] || HAS_FIXED_ADDRESSES=1 exec setarch -R bash "$0" "$@"
 . "$(dirname "$0")/../../lib/integration.sh"
