@@ -37,8 +37,9 @@ else
 fi
 
 csi="libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler"
-check="$csi autoconf automake libcunit1-dev acl attr libcap2-bin ccache clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
-kernels="autofs busybox-static cpio cryptsetup-bin debian-archive-keyring kmod qemu-system-x86 systemd udev xfsprogs btrfs-progs"
+check="$csi autoconf automake libcunit1-dev acl attr libcap2-bin ccache clang-format-14 clang-tidy-22 e2fsprogs git iproute2 nftables python3
+    strace procps xfsprogs btrfs-progs"
+kernels="autofs busybox-static cpio cryptsetup-bin debian-archive-keyring kmod qemu-system-x86 systemd udev"
 site="mandoc mkdocs mkdocs-material python3-markdown-it"
 repository="apt-utils dpkg-dev gnupg"
 case $purpose in
@@ -49,7 +50,7 @@ release) wanted="$wanted $csi $site $repository autoconf automake build-essentia
 check) wanted="$wanted $check" ;;
 kernels) wanted="$wanted $check $kernels" ;;
 mutants) wanted="$wanted $check bubblewrap rsync" ;;
-full | ports) wanted="$wanted $check $kernels $site $repository bc clang-22 libclang-rt-22-dev clang-tidy-22 cppcheck debhelper debootstrap patchelf rpm rsync sqlite3 openssl
+full | ports) wanted="$wanted $check $kernels $site $repository bc clang-22 libclang-rt-22-dev debhelper debootstrap patchelf rpm rsync sqlite3 openssl
     ansible-core openssh-client python3-grpcio
     mariadb-server postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|deb|site|release|check|kernels|mutants|full|ports" >&2; exit 2 ;;
