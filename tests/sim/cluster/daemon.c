@@ -126,6 +126,17 @@ static bool is_flushing(const struct machine *server)
     return flushes.has_one || machine_is_in_syncfs(server);
 }
 
+static bool is_on_erring_disk(const struct daemon *d)
+{
+    const struct machine *m = d->machine;
+    if (d->program == METASERVER)
+        return m->system.trouble.error_percent > 0;
+    for (unsigned i = 0; d->program == CHUNKSERVER && i < DRIVES_MAX; i++)
+        if (m->drives[i].trouble.error_percent > 0)
+            return true;
+    return false;
+}
+
 static void on_end(void *arg, int status)
 {
     struct daemon *d = arg;
@@ -135,7 +146,12 @@ static void on_end(void *arg, int status)
     bool is_asked_for = status == KILLED || (!d->is_wanted && status == 0) ||
                         (!d->is_wanted && status == PROCESS_SIGNALED + SIGTERM) ||
                         (is_exit && (d->may_exit || has_not_mounted));
-    if (!is_asked_for)
+    /* The world restarts a daemon about once a second. While the disk still returns errors, further
+     * exits only measure how long the fault lasts, so they count as one. */
+    bool meets_errors = is_exit && is_on_erring_disk(d);
+    bool is_repeat = meets_errors && d->has_met_errors;
+    d->has_met_errors = meets_errors;
+    if (!is_asked_for && !is_repeat)
         excuse(is_exit ? reason_to_exit(d) : NO_DOUBT, "the %s of %s has ended with status %d: %s",
                argvs[d->program][0], m->host->name, status, tail_of(d->process));
     if (d->program == MOUNT)

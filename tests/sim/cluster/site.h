@@ -28,7 +28,8 @@ struct daemon {
     /* Faults count themselves here, so that they may overlap. Then they call daemon_settle. */
     unsigned kills, pauses;
     uint64_t started_us;
-    bool may_exit; /* its next end is no finding */
+    bool may_exit;       /* its next end is no finding */
+    bool has_met_errors; /* it last ended by an exit while its disk returned errors */
     struct world_timer restart;
 };
 
