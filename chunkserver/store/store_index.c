@@ -29,6 +29,7 @@
 #include "chunkserver/store/store_private.h"
 #include "chunkserver/store/store_record.h"
 #include "common/base/lmdb_lock.h"
+#include "common/base/lmdb_releases.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -96,8 +97,9 @@ static void on_assertion(MDB_env *env, const char *text)
 static int status_of(int error)
 {
     if (error == MDB_CORRUPTED || error == MDB_PAGE_NOTFOUND || error == MDB_PAGE_FULL ||
-        error == MDB_CURSOR_FULL ||
-        error == MDB_BAD_TXN) /* after an error that LMDB has kept to itself */
+        error == MDB_CURSOR_FULL || error == MDB_PROBLEM || error == MDB_BAD_DBI ||
+        error == MDB_INCOMPATIBLE || /* the list of tables is damaged */
+        error == MDB_BAD_TXN)        /* after an error that LMDB has kept to itself */
         on_bad_page();
     if (error == ENOSPC || error == MDB_MAP_FULL)
         return -ERR_NO_SPACE;
@@ -142,10 +144,12 @@ static int open_tables(struct store *s, unsigned flags)
 static void allocate_ahead(struct store_index *x)
 {
     MDB_envinfo info;
+    MDB_stat stat;
     int fd;
-    if (mdb_env_info(x->env, &info) != 0 || mdb_env_get_fd(x->env, &fd) != 0)
+    if (mdb_env_info(x->env, &info) != 0 || mdb_env_stat(x->env, &stat) != 0 ||
+        mdb_env_get_fd(x->env, &fd) != 0)
         return;
-    uint64_t wanted = (info.me_last_pgno + 1) * (uint64_t)HEADER_SIZE + INDEX_AHEAD_BYTES;
+    uint64_t wanted = (info.me_last_pgno + 1) * (uint64_t)stat.ms_psize + INDEX_AHEAD_BYTES;
     if (wanted <= x->bytes_allocated)
         return;
     /* Fails on a full disk: then what was allocated before is used up. */
@@ -312,14 +316,6 @@ static bool is_whole(const struct store_index *x, MDB_txn *txn, MDB_dbi table, c
     return table == x->chunks ? unpack_record(key, value, &e) : unpack_place(x, txn, key, &e);
 }
 
-/* Checks that the list of tables is readable. If it is damaged, a table seems to be empty. */
-static bool has_tables(const struct store_index *x, MDB_txn *txn)
-{
-    char text[] = "chunks";
-    MDB_val name = {sizeof text - 1, text}, value;
-    return mdb_get(txn, x->tables, &name, &value) == 0;
-}
-
 /* True if a search for `wanted` can be trusted. Damaged keys have misled it only if one of the two
  * keys around its result is damaged, or on the wrong side. */
 static bool is_search_right(const struct store_index *x, MDB_txn *txn, MDB_dbi table,
@@ -335,7 +331,7 @@ static bool is_search_right(const struct store_index *x, MDB_txn *txn, MDB_dbi t
                                 is_whole(x, txn, table, &key, &value));
     if (is_right) {
         error = mdb_cursor_get(at, &key, &value, is_last ? MDB_LAST : MDB_PREV);
-        is_right = error == MDB_NOTFOUND ? has_tables(x, txn)
+        is_right = error == MDB_NOTFOUND ? lmdb_lists_tree(txn, x->tables, "chunks")
                                          : error == 0 && mdb_cmp(txn, table, &key, wanted) < 0 &&
                                                is_whole(x, txn, table, &key, &value);
     }

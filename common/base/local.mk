@@ -24,6 +24,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/level.c %D%/level.h \
     %D%/list.h \
     %D%/lmdb_lock.c %D%/lmdb_lock.h \
+    %D%/lmdb_releases.h \
     %D%/locked_file.c %D%/locked_file.h \
     %D%/log.c %D%/log.h \
     %D%/map.c %D%/map.h \

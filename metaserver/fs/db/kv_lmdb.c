@@ -24,6 +24,7 @@
 #include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/base/lmdb_lock.h"
+#include "common/base/lmdb_releases.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/db/kv.h"
 #include "metaserver/fs/db/kv_lmdb_pair.h"
@@ -92,6 +93,7 @@ static int error_of(int code)
     case MDB_NOTFOUND:
         return -ERR_NO_ENTRY;
     case MDB_MAP_FULL:
+    case MDB_SHORT_WRITE: /* of a new file's header; write_error_of has all others */
     case ENOSPC:
     case EDQUOT:
         return -ERR_NO_SPACE;
@@ -128,13 +130,15 @@ static bool may_fill_map(const struct lmdb *s)
     return 3 * s->bytes_used + s->value_bytes + new_bytes + RESERVE_BYTES > s->map_bytes;
 }
 
-/* Translates the error of a write. LMDB reports a short write as EIO, which on a full disk means
- * that there is no space. Otherwise a damaged page has told a wrong length, or the disk fails, and
- * a rebuild of the database will show which. */
+/* Translates the error of a write. A short write, which LMDB 0.9 reports as EIO, means on a full
+ * disk that there is no space. Otherwise a damaged page has told a wrong length, or the disk fails,
+ * and a rebuild of the database will show which. */
 static int write_error_of(const struct lmdb *s, int code)
 {
     struct statvfs disk;
     const char *dir = NULL;
+    if (code == MDB_SHORT_WRITE)
+        code = EIO;
     if (code == EIO && mdb_env_get_path(s->env, &dir) == 0 && statvfs(dir, &disk) == 0 &&
         (uint64_t)disk.f_bavail * disk.f_frsize < NEARLY_FULL_BYTES)
         return -ERR_NO_SPACE;
@@ -170,10 +174,9 @@ static int top_check(const struct lmdb *s, MDB_txn *txn, uint64_t wanted, uint64
     MDB_val k = val_of(slice_str(STAMP_KEY)), v;
     bool is_right = mdb_get(txn, s->top, &k, &v) == 0 && wanted >= least &&
                     slice_equal(slice_of_val(v), slice_of(&wanted, sizeof wanted));
-    MDB_val rows = val_of(slice_str(ROWS_NAME)), crcs = val_of(slice_str(CRCS_NAME));
-    is_right = is_right && mdb_get(txn, s->top, &rows, &v) == 0;
-    is_right = is_right && mdb_get(txn, s->top, &crcs, &v) == 0;
-    return is_right ? 0 : MDB_CORRUPTED;
+    bool has_trees =
+        lmdb_lists_tree(txn, s->top, ROWS_NAME) && lmdb_lists_tree(txn, s->top, CRCS_NAME);
+    return is_right && has_trees ? 0 : MDB_CORRUPTED;
 }
 
 /* ---- transactions ---- */
