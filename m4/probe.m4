@@ -42,7 +42,7 @@ AC_DEFUN([CAIRN_PROBE_LIBRARIES], [
 If this system has only an older one, use the binary tarball: docs/guide/install.md])
   CAIRN_NEED([CRYPTO], [libssl >= 3.0 libcrypto >= 3.0], [libssl-dev])
   CAIRN_NEED([ZLIB], [zlib], [zlib1g-dev])
-  CAIRN_NEED([EVENT], [libevent_core >= 2.1 libevent_pthreads >= 2.1], [libevent-dev])
+  CAIRN_NEED([EVENT], [libevent_core >= 2.1], [libevent-dev])
   CAIRN_NEED([HTTP], [libevent_extra >= 2.1], [libevent-dev])
   CAIRN_NEED([JANSSON], [jansson], [libjansson-dev])
   CAIRN_NEED_PLAIN([LMDB], [lmdb.h], [lmdb], [liblmdb-dev], [mdb_env_create])

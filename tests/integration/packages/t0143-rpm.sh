@@ -9,7 +9,7 @@ build_rpm() {
         cp "$work"/rpm/RPMS/*/"$release_name"-*.rpm "$tree/cairn.rpm"
 }
 check "a bare Debian 12" make_tree
-check "with rpm and the libraries" add_packages systemd-sysv dbus rpm fuse3 libevent-{extra,pthreads}-2.1-7 libinih1 libisal2 libjansson4 liblmdb0
+check "with rpm and the libraries" add_packages systemd-sysv dbus rpm fuse3 libevent-extra-2.1-7 libinih1 libisal2 libjansson4 liblmdb0
 check "rpmbuild" build_rpm
 machines_start
 check "install" on_each rpm -i --nodeps /cairn.rpm
