@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/checksum.h"
+#include "common/base/xalloc.h"
 #include "metaserver/fs/db/kv.h"
 
 #include "common/base/banned.h"
@@ -77,6 +78,30 @@ static bool may_be_freed(struct slice value)
     return pages <= KV_VALUE_SIZE_MAX / PAGE_MIN + 1;
 }
 
+/* Before 0.9.30, LMDB splits a page of many rows in the middle, unless the new row exceeds a
+ * sixteenth of the page. With pages above 4 KiB, the row may then not fit into its half, and each
+ * replay of the log gets MDB_PAGE_FULL again (ITS#9806). So a row that would be a large one in a
+ * page of 4 KiB first takes a sixteenth of the real page. LMDB then chooses the split by sizes. */
+static int put_row(MDB_cursor *rows, MDB_val key, MDB_val value, unsigned flags)
+{
+    constexpr size_t small_row_max = 4096 / 16;
+    size_t size = key.mv_size + value.mv_size;
+    MDB_stat stat = {0};
+    if (size > small_row_max)
+        (void)mdb_env_stat(mdb_txn_env(mdb_cursor_txn(rows)), &stat);
+    MDB_val place = {stat.ms_psize / 16, nullptr};
+    if (size >= place.mv_size)
+        return mdb_cursor_put(rows, &key, &value, flags);
+    uint8_t *copy = xmalloc(size); /* the first put may move the caller's bytes */
+    key.mv_data = memcpy(copy, key.mv_data, key.mv_size);
+    value.mv_data = memcpy(copy + key.mv_size, value.mv_data, value.mv_size);
+    int code = mdb_cursor_put(rows, &key, &place, flags | MDB_RESERVE);
+    if (code == 0)
+        code = mdb_cursor_put(rows, &key, &value, 0);
+    free(copy);
+    return code;
+}
+
 /* It looks first, so that LMDB does not work with the size of a damaged row. The caller's bytes may
  * lie in "rows", so that tree changes last. */
 int kv_pair_put(struct kv_pair *p, struct slice key, struct slice value)
@@ -92,7 +117,7 @@ int kv_pair_put(struct kv_pair *p, struct slice key, struct slice value)
     /* LMDB halves a full page, unless it is told that the key goes to the end. */
     unsigned flags = code == MDB_NOTFOUND ? MDB_APPEND : 0;
     code = mdb_cursor_put(p->crcs, &crc_key, &crc, flags);
-    return code ? code : mdb_cursor_put(p->rows, &k, &v, flags);
+    return code ? code : put_row(p->rows, k, v, flags);
 }
 
 int kv_pair_remove(struct kv_pair *p, struct slice key)

@@ -55,9 +55,10 @@ void remove_dir(const char *dir);
 
 extern CU_TestInfo acl_tests[], block_tests[], check_tests[], class_tests[], cold_tests[],
     client_tests[], copies_tests[], layout_job_walk_tests[], damage_tests[], flip_tests[],
-    dead_tests[], job_tests[], drain_tests[], dump_tests[], inode_row_tests[], leftover_tests[],
-    level_tests[], lock_tests[], many_tests[], operation_tests[], put_tests[], quota_tests[],
-    restore_tests[], snap_dir_tests[], snapshot_tests[], space_tests[], state_tests[], sums_tests[],
-    sweep_tests[], trash_tests[], xattr_tests[], unflushed_tests[], owner_tests[], audit_tests[];
+    lmdb_tests[], dead_tests[], job_tests[], drain_tests[], dump_tests[], inode_row_tests[],
+    leftover_tests[], level_tests[], lock_tests[], many_tests[], operation_tests[], put_tests[],
+    quota_tests[], restore_tests[], snap_dir_tests[], snapshot_tests[], space_tests[],
+    state_tests[], sums_tests[], sweep_tests[], trash_tests[], xattr_tests[], unflushed_tests[],
+    owner_tests[], audit_tests[];
 
 #endif

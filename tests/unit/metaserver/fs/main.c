@@ -31,6 +31,7 @@ int main(int argc, char **argv)
                              {"fs/drains", NULL, NULL, NULL, NULL, drain_tests},
                              {"fs/damage", NULL, NULL, NULL, NULL, damage_tests},
                              {"fs/flips", NULL, NULL, NULL, NULL, flip_tests},
+                             {"fs/lmdb", NULL, NULL, NULL, NULL, lmdb_tests},
                              {"fs/dead", NULL, NULL, NULL, NULL, dead_tests},
                              {"fs/restore", NULL, NULL, NULL, NULL, restore_tests},
                              {"fs/dump", NULL, NULL, NULL, NULL, dump_tests},

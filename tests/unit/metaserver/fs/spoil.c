@@ -1,20 +1,22 @@
 #include "tests/unit/metaserver/fs/spoil.h"
 
 #include <fcntl.h>
+#include <lmdb.h>
 #include <stdint.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 
-/* As LMDB 0.9 lays pages out. */
+/* As LMDB lays pages out. In 1.0, the offsets of rows count from the end of the header. */
 enum {
     PAGE = 4096,
     SECTOR = 512,
-    PAGE_HEADER = 16,
+    PAGE_HEADER = MDB_VERSION_MAJOR ? 24 : 16,
+    BASE = MDB_VERSION_MAJOR ? PAGE_HEADER : 0,
     ROW_HEADER = 8,
-    FLAGS_AT = 10,
-    LOWER_AT = 12,
+    FLAGS_AT = PAGE_HEADER - 6,
+    LOWER_AT = PAGE_HEADER - 4,
     LEAF = 2
 };
 
@@ -49,13 +51,13 @@ int spoil_is_leaf(const char *file, unsigned page)
     uint8_t bytes[PAGE];
     if (!read_page(file, page, bytes))
         return -1;
-    return number_at(bytes, FLAGS_AT) == LEAF && number_at(bytes, LOWER_AT) > PAGE_HEADER;
+    return number_at(bytes, FLAGS_AT) == LEAF && BASE + number_at(bytes, LOWER_AT) > PAGE_HEADER;
 }
 
 static bool has_only(const uint8_t *page, enum table table)
 {
-    for (size_t at = PAGE_HEADER; at < number_at(page, LOWER_AT); at += 2)
-        if (page[number_at(page, at) + ROW_HEADER] != (uint8_t)table)
+    for (size_t at = PAGE_HEADER; at < (size_t)BASE + number_at(page, LOWER_AT); at += 2)
+        if (page[BASE + number_at(page, at) + ROW_HEADER] != (uint8_t)table)
             return false;
     return true;
 }

@@ -2,6 +2,7 @@
  * process crashes, or loops in LMDB. The daemon rebuilds after each of these. FLIPS= sets how many.
  */
 #include <fcntl.h>
+#include <lmdb.h>
 #include <signal.h>
 #include <sys/time.h>
 #include <sys/wait.h>
@@ -11,8 +12,9 @@
 
 enum { KEYS = 1200, PAGE = 4096, VALUE_MAX = 2 * PAGE, FILE_MAX = 1 << 20 };
 enum outcome { RIGHT, WRONG, NOTICED, CRASHED, OUTCOMES };
-/* As LMDB 0.9 lays out its first two pages. */
-enum { META_ROOT_AT = 128, META_NUMBER_AT = 144 };
+/* As LMDB lays out its first two pages. */
+enum { HEADER = MDB_VERSION_MAJOR ? 24 : 16 };
+enum { META_ROOT_AT = HEADER + 112, META_NUMBER_AT = HEADER + 128 };
 
 static char dir[64], file[96];
 static struct kv *kv;
@@ -241,7 +243,7 @@ static void flip_top_and_use(uint64_t bit)
 /* Its header, and where its rows are. One wrong offset there can hide both trees. */
 static void top_page_is_not_believed(void)
 {
-    enum { TOP_HEADER = 16 + 3 * 2 };
+    enum { TOP_HEADER = HEADER + 3 * 2 };
     begin();
     uint64_t top = load_u64(sound + newer_meta() * PAGE + META_ROOT_AT) * PAGE;
     unsigned step = getenv("FLIPS") ? 1 : 7; /* under ASan each fork is dear */
