@@ -142,9 +142,7 @@ int chunk_bad_block(struct store *s, const struct chunk *c, uint32_t block,
 int chunk_read_block(struct store *s, struct chunk *c, uint32_t block, uint8_t *into,
                      struct store_fault *ret_fault)
 {
-    size_t size = 0;
-    int status = store_read_place(s, c->fd, into, BLOCK_SIZE, data_at(block), &size);
-    memset(into + size, 0, BLOCK_SIZE - size);
+    int status = chunk_read_place(s, c, block, into);
     uint32_t wanted = chunk_crc(c, block);
     if (status == 0 && chunk_block_crc(&c->id, block, into) != wanted)
         status = -ERR_CORRUPT;

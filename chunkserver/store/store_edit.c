@@ -298,7 +298,6 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
 {
     struct chunk *c;
     uint8_t data[BLOCK_SIZE];
-    size_t size;
     int status = edit_begin(s, id, &c, NULL);
     if (status != 0)
         return status;
@@ -310,12 +309,9 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
         chunk_let_go(s, c, false);
         return status;
     }
-    status =
-        store_read_place(s, c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE, &size);
-    if (status == 0) {
-        memset(data + size, 0, BLOCK_SIZE - size);
+    status = chunk_read_place(s, c, block, data);
+    if (status == 0)
         status = chunk_may_be_torn(s, c, block, data) ? 0 : -ERR_CORRUPT;
-    }
     if (status != 0) {
         chunk_let_go(s, c, false);
         return status == -ERR_CORRUPT ? -ERR_REFUSED : status;

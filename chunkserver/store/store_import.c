@@ -31,16 +31,15 @@ static uint32_t blocks_of(uint32_t length)
 
 /* ---- export ---- */
 
-static int export_block(struct store *s, const struct chunk *c, uint32_t block, uint8_t *into,
+static int export_block(struct store *s, struct chunk *c, uint32_t block, uint8_t *into,
                         uint8_t *ret_state)
 {
     uint32_t crc = chunk_crc(c, block);
-    uint64_t at = DATA_AT + (uint64_t)block * BLOCK_SIZE;
-    size_t size = 0;
-    int status = crc == 0 ? 0 : store_read_place(s, c->fd, into, BLOCK_SIZE, at, &size);
+    int status = crc == 0 ? 0 : chunk_read_place(s, c, block, into);
     if (status != 0 && status != -ERR_CORRUPT)
         return status;
-    memset(into + size, 0, BLOCK_SIZE - size);
+    if (crc == 0)
+        memset(into, 0, BLOCK_SIZE);
     if (status == 0 && (crc == 0 || chunk_block_crc(&c->id, block, into) == crc))
         *ret_state = STORE_BLOCK_GOOD;
     else if (status == 0 && chunk_may_be_torn(s, c, block, into))

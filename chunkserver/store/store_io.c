@@ -1,12 +1,43 @@
-/* Whole reads and writes at an offset. */
+/* Whole reads and writes at an offset.
+ *
+ * The kernel reads a folio of its page cache whole or not at all, and a folio may have 2 MiB. So a
+ * read that fails is repeated past the cache, where a bad sector costs only its own block. */
+#define _GNU_SOURCE /* O_DIRECT */
 #include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
 #include "common/base/banned.h"
 
-int io_read(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size)
+/* Other threads use `fd`, so its flags must stay, and the file is opened again. */
+bool io_read_direct(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size)
+{
+    char path[32];
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    int direct = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
+    if (direct < 0)
+        return false;
+    size_t before = offset % BLOCK_SIZE;
+    size_t whole = (before + size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    uint8_t *blocks = aligned_alloc(BLOCK_SIZE, whole);
+    CHECK(blocks != nullptr);
+    ssize_t n = pread(direct, blocks, whole, (off_t)(offset - before));
+    (void)close(direct);
+    if (n >= 0) {
+        size_t found = (size_t)n > before ? (size_t)n - before : 0;
+        *ret_size = found < size ? found : size;
+        memcpy(into, blocks + before, *ret_size);
+    }
+    free(blocks);
+    return n >= 0;
+}
+
+int io_read_cached(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size)
 {
     size_t done = 0;
     while (done < size) {
@@ -20,6 +51,12 @@ int io_read(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size)
     }
     *ret_size = done;
     return 0;
+}
+
+int io_read(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size)
+{
+    int error = io_read_cached(fd, into, size, offset, ret_size);
+    return error == EIO && io_read_direct(fd, into, size, offset, ret_size) ? 0 : error;
 }
 
 int io_write(int fd, const void *data, size_t size, uint64_t offset)

@@ -264,7 +264,8 @@ struct chunk {
     /* One flush at a time. The kernel reports a failure to only one of several concurrent flushes,
      * and the others would claim success. With the lock, the next one finds the target failed. */
     pthread_mutex_t flushing;
-    pthread_rwlock_t lock; /* guards this group */
+    _Atomic uint32_t bad_sector_end; /* a hint: the end of the last failed read; 0 = none */
+    pthread_rwlock_t lock;           /* guards this group */
     enum chunk_state state;
     int fd; /* -1 unless PRESENT */
     struct chunk_header header;
@@ -432,8 +433,16 @@ void store_trash_name(const char *prefix, const char *name, char ret_name[TRASH_
 /* Moves a chunk file to trash/. -ERR_NO_SPACE: there is no place for its name. */
 int store_move_to_trash(struct store *s, const char *prefix, const char *name);
 
+/* store_read.c: reads one block without a check, with the errors of store_read_place. The bytes
+ * behind the file's end, and all after an error, are zeros. */
+[[nodiscard]] int chunk_read_place(struct store *s, struct chunk *c, uint32_t block, uint8_t *into);
+
 /* store_io.c: whole reads and writes; 0 or an errno */
 int io_read(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size);
+/* The two tries of io_read. The second fails also if the file system has no O_DIRECT. */
+int io_read_cached(int fd, void *into, size_t size, uint64_t offset, size_t *ret_size);
+[[nodiscard]] bool io_read_direct(int fd, void *into, size_t size, uint64_t offset,
+                                  size_t *ret_size);
 int io_write(int fd, const void *data, size_t size, uint64_t offset);
 struct iovec;
 int io_writev(int fd, struct iovec *parts, int count, uint64_t offset);

@@ -14,9 +14,43 @@
 #include "common/base/bundle.h"
 #include "common/base/banned.h"
 
+/* True if a read through the page cache would probably go to a known bad sector again, because it
+ * shares a folio with it. Each such try may take seconds. */
+static bool is_near_bad_sector(const struct chunk *c, uint32_t offset, uint32_t size)
+{
+    constexpr uint32_t folio_max = 2 << 20;
+    uint32_t end = c->bad_sector_end;
+    return end != 0 && offset < end + folio_max && end < offset + size + folio_max;
+}
+
+/* Reads through the page cache until that fails, and then past it. */
+static bool try_read(struct chunk *c, uint32_t offset, uint32_t size, uint8_t *into,
+                     size_t *ret_size)
+{
+    if (!is_near_bad_sector(c, offset, size)) {
+        if (io_read_cached(c->fd, into, size, DATA_AT + offset, ret_size) == 0)
+            return true;
+        c->bad_sector_end = offset + size;
+    }
+    return io_read_direct(c->fd, into, size, DATA_AT + offset, ret_size);
+}
+
+int chunk_read_place(struct store *s, struct chunk *c, uint32_t block, uint8_t *into)
+{
+    uint32_t offset = block * BLOCK_SIZE;
+    size_t size = 0;
+    int status = 0;
+    if (!try_read(c, offset, BLOCK_SIZE, into, &size))
+        status = store_read_place(s, c->fd, into, BLOCK_SIZE, DATA_AT + offset, &size);
+    memset(into + size, 0, BLOCK_SIZE - size);
+    return status;
+}
+
 static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowait, uint8_t *into)
 {
     size_t done = 0;
+    if (nowait && is_near_bad_sector(c, offset, size))
+        return -ERR_BUSY;
     if (nowait) {
         struct iovec part = {into, size};
         ssize_t n = preadv2(c->fd, &part, 1, (off_t)(DATA_AT + offset), RWF_NOWAIT);
@@ -24,7 +58,7 @@ static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowa
          * takes long: a worker finds out. */
         return n == (ssize_t)size ? 0 : -ERR_BUSY;
     }
-    if (io_read(c->fd, into, size, DATA_AT + offset, &done) != 0)
+    if (!try_read(c, offset, size, into, &done))
         return -ERR_IO;
     memset(into + done, 0, size - done);
     return 0;
@@ -67,10 +101,7 @@ static int read_singly(struct store *s, struct chunk *c, const struct blocks *b,
 {
     for (uint32_t i = 0; i < b->count; i++) {
         uint8_t *data = b->data + (size_t)i * BLOCK_SIZE;
-        uint64_t at = DATA_AT + (uint64_t)(b->first + i) * BLOCK_SIZE;
-        size_t size = 0;
-        int status = b->crcs[i] == 0 ? 0 : store_read_place(s, c->fd, data, BLOCK_SIZE, at, &size);
-        memset(data + size, 0, BLOCK_SIZE - size);
+        int status = b->crcs[i] == 0 ? 0 : chunk_read_place(s, c, b->first + i, data);
         if (status == 0)
             continue;
         if (status != -ERR_CORRUPT)

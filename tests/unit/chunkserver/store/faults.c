@@ -17,11 +17,12 @@
 
 #include "common/base/banned.h"
 
-enum { PART_SIZE = 160, STEP_US = 2000, INODES_MAX = 4, PAGE = 4096 };
+enum { PART_SIZE = 160, STEP_US = 2000, INODES_MAX = 4, PAGE = 4096, FOLIO = 64 * PAGE };
 
 /* Set while nobody calls: a flag is raised last. */
 static char held_part[PART_SIZE], bad_part[PART_SIZE];
 static uint64_t bad_from, bad_end;
+static atomic_bool has_large_folios;
 static atomic_bool holding, spoilt, killed, immutable;
 static _Atomic ino_t bad_inodes[INODES_MAX];
 static atomic_uint bad_inode_count, refusals_left;
@@ -75,6 +76,11 @@ void disk_spoil(const char *part, uint64_t at, uint64_t size)
     atomic_store(&spoilt, true);
 }
 
+void disk_use_large_folios(void)
+{
+    atomic_store(&has_large_folios, true);
+}
+
 void disk_kill(const char *part)
 {
     (void)snprintf(bad_part, sizeof bad_part, "%s", part);
@@ -89,6 +95,7 @@ void disk_make_immutable(const char *part)
 
 void disk_repair(void)
 {
+    atomic_store(&has_large_folios, false);
     atomic_store(&immutable, false);
     atomic_store(&spoilt, false);
     atomic_store(&killed, false);
@@ -129,9 +136,12 @@ static ssize_t written(int fd, uint64_t at, ssize_t size)
 
 ssize_t pread(int fd, void *into, size_t size, off_t offset)
 {
-    uint64_t at = (uint64_t)offset;
-    bool is_bad =
-        atomic_load(&killed) || (atomic_load(&spoilt) && at < bad_end && at + size > bad_from);
+    uint64_t at = (uint64_t)offset, end = at + size;
+    if (atomic_load(&has_large_folios) && !(fcntl(fd, F_GETFL) & O_DIRECT)) {
+        at = at / FOLIO * FOLIO;
+        end = (end + FOLIO - 1) / FOLIO * FOLIO;
+    }
+    bool is_bad = atomic_load(&killed) || (atomic_load(&spoilt) && at < bad_end && end > bad_from);
     if (is_bad && is_under(fd, bad_part)) {
         errno = EIO;
         return -1;

@@ -19,6 +19,8 @@ void disk_fail_write_out(void);                  /* the next write-out of a chun
 
 /* These bytes cannot be read (EIO) before all of them have been written. */
 void disk_spoil(const char *part, uint64_t at, uint64_t size);
+/* Without O_DIRECT, all of the 256 KiB around those bytes cannot be read. */
+void disk_use_large_folios(void);
 /* Nothing there can be read or written. */
 void disk_kill(const char *part);
 /* The file there can be neither opened nor renamed nor removed any more. False: there is none, or
@@ -30,6 +32,6 @@ void disk_find_inodes_after(unsigned refusals);
 void disk_make_immutable(const char *part);
 void disk_hide_shm(void); /* openat(2) finds no /dev/shm */
 void disk_fill(void);     /* file systems say that nothing is free */
-void disk_repair(void);   /* ends all five */
+void disk_repair(void);   /* ends all of these */
 
 #endif

@@ -102,6 +102,26 @@ static void bad_sector_is_a_bad_block(void)
     CU_ASSERT(is_equal(0, BLOCKS));
 }
 
+/* D23: the bad sector shares its folio with the header and with most blocks, and costs none. */
+static void bad_sector_spares_its_folio(void)
+{
+    struct chunk_id id = id_of(1);
+    struct store_read r;
+    struct store_fault fault;
+    uint32_t crcs[BLOCKS];
+    fill(data, sizeof data, 1);
+    CU_ASSERT_EQUAL_FATAL(put_sync(1, 0, data, sizeof data, 1), 0);
+    reopen_clean();
+    spoil(1, 5);
+    disk_use_large_folios();
+    CU_ASSERT_EQUAL(get(1, 0, sizeof back, back, &r, &fault), -ERR_CORRUPT);
+    CU_ASSERT(fault.block == 5 && !fault.header);
+    CU_ASSERT_EQUAL(get(1, 6 * BLOCK_SIZE, BLOCK_SIZE, back, &r, NULL), 0);
+    CU_ASSERT_EQUAL(store_read(f.store, &id, 0, sizeof back, 0, back, crcs, &r, NULL), 0);
+    CU_ASSERT(is_equal(0, 5) && is_equal(6, BLOCKS - 6));
+    disk_repair();
+}
+
 /* D5, D23: after an unclean stop, what cannot be read is not taken as it is; it is lost, until it
  * can be read. */
 static void unreadable_is_not_accepted(void)
@@ -214,6 +234,7 @@ static void forgetting_finds_a_removed_file(void)
 
 #define TESTS(T)                       \
     T(bad_sector_is_a_bad_block)       \
+    T(bad_sector_spares_its_folio)     \
     T(unreadable_is_not_accepted)      \
     T(bad_header_sector_is_damage)     \
     T(disk_that_is_gone_loses_nothing) \
