@@ -46,7 +46,7 @@ If this system has only an older one, use the binary tarball: docs/guide/install
   CAIRN_NEED([HTTP], [libevent_extra >= 2.1], [libevent-dev])
   CAIRN_NEED([JANSSON], [jansson], [libjansson-dev])
   CAIRN_NEED_PLAIN([LMDB], [lmdb.h], [lmdb], [liblmdb-dev], [mdb_env_create])
-  CAIRN_NEED_PLAIN([INIH], [ini.h], [inih], [libinih-dev], [ini_parse_file])
+  CAIRN_NEED_PLAIN([INIH], [ini.h], [inih], [libinih-dev], [ini_parse_stream])
   AC_CHECK_HEADER([CUnit/Basic.h], [],
     [AC_MSG_NOTICE([only "make check" needs CUnit; on Debian: apt-get install libcunit1-dev])])
   AC_SUBST([CUNIT_LIBS], [-lcunit])

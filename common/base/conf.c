@@ -13,9 +13,10 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 
-enum { KEY_LENGTH_MAX = 64, OPTION_COUNT_MAX = 96, LIST_VALUE_MAX = 4096 };
+enum { KEY_LENGTH_MAX = 64, OPTION_COUNT_MAX = 96, LIST_VALUE_MAX = 4096, LINE_SIZE = 8192 };
 
 #define DIGITS "0123456789"
+#define BLANKS " \t\r\v\f"
 
 struct unit {
     const char *name;
@@ -281,6 +282,10 @@ struct loading {
     size_t option_count;
     void *values;
     const char *file;
+    FILE *in;
+    char line[LINE_SIZE];
+    int line_number;
+    const char *value;           /* in `line` */
     bool seen[OPTION_COUNT_MAX]; /* in the file */
     struct err_text *why;
     int status;
@@ -307,24 +312,56 @@ static int unknown_key(const struct loading *l, const char *place, const char *k
 #define LINE_PARAMETER
 #endif
 
-/* Finds the line number of `key` by reading the file again, because not every build of inih reports
- * it. 0 = not found. */
-static int line_of(const char *file, const char *key)
+/* Ends the line before its comment and the blanks at its end. As in inih, a ';' within a line needs
+ * a blank before it. */
+static void cut_comment(char *line)
 {
-    char line[512];
-    int number = 0, found = 0;
-    FILE *in = fopen(file, "re");
-    if (!in)
-        return 0;
-    while (fgets(line, sizeof line, in)) {
-        number++;
-        const char *at = line + strspn(line, " \t");
-        size_t length = strlen(key);
-        if (strncmp(at, key, length) == 0 && strchr(" \t=:", at[length]) && at[length] != '\0')
-            found = number; /* the last one: a repeated key is reported at its repetition */
-    }
-    (void)fclose(in);
-    return found;
+    size_t size = 0;
+    if (line[0] != '#' && line[0] != ';')
+        while (line[size] && !(line[size] == ';' && isspace((unsigned char)line[size - 1])))
+            size++;
+    while (size > 0 && isspace((unsigned char)line[size - 1]))
+        size--;
+    line[size] = '\0';
+}
+
+static char *refuse_line(struct loading *l, const char *reason)
+{
+    l->status = err_set(ERR_CONFIG, l->why, "%s:%d: %s", l->file, l->line_number, reason);
+    return nullptr;
+}
+
+/* inih's reader. inih would split a line after 200 bytes, and take an indented one for the rest of
+ * the value before. So it gets each line without its indentation, comment and value. The value
+ * stays in l->value. */
+static char *read_line(char *ret_head, int head_size, void *user)
+{
+    static const char byte_order_mark[] = "\xef\xbb\xbf";
+    struct loading *l = user;
+    if (l->status != 0 || !fgets(l->line, sizeof l->line, l->in))
+        return nullptr;
+    l->line_number++;
+    if (!strchr(l->line, '\n') && !feof(l->in))
+        return refuse_line(l, "the line is too long, or is not text");
+    char *line = l->line;
+    if (strncmp(line, byte_order_mark, strlen(byte_order_mark)) == 0)
+        line += strlen(byte_order_mark);
+    line += strspn(line, BLANKS);
+    cut_comment(line);
+    size_t size = line[0] == '[' ? strcspn(line, "]") : strcspn(line, "=:");
+    size += line[size] != '\0';
+    if (size + 2 > (size_t)head_size)
+        return refuse_line(l, "the line is too long for a section or a key");
+    l->value = line + size + strspn(line + size, BLANKS);
+    (void)snprintf(ret_head, (size_t)head_size, "%.*s\n", (int)size, line);
+    return ret_head;
+}
+
+/* Earlier releases took such a comment for a part of the value, and may have made a directory of
+ * that name. So it must not be dropped silently. */
+static bool has_hash_comment(const char *value)
+{
+    return value[0] == '#' || strstr(value, " #") || strstr(value, "\t#");
 }
 
 static int list_pair(struct loading *l, const struct conf_option *option, const char *name,
@@ -339,13 +376,17 @@ static int list_pair(struct loading *l, const struct conf_option *option, const 
 }
 
 static int on_pair(void *user, const char *section, const char *key,
-                   const char *value LINE_PARAMETER)
+                   [[maybe_unused]] const char *empty LINE_PARAMETER)
 {
     struct loading *l = user;
+    const char *value = l->value;
     char place[300];
-    if (l->status != 0)
-        return 0; /* the first error counts; ini_parse goes on behind it */
-    (void)snprintf(place, sizeof place, "%s:%d", l->file, line_of(l->file, key));
+    (void)snprintf(place, sizeof place, "%s:%d", l->file, l->line_number);
+    if (has_hash_comment(value)) {
+        (void)refuse_line(l, "a comment after a value must begin with ';', not '#'. If a directory "
+                             "has the '#' in its name, rename the directory");
+        return 0;
+    }
     for (size_t i = 0; i < l->option_count; i++) {
         const struct conf_option *option = &l->options[i];
         if (option->kind == CONF_LIST && strcmp(option->section, section) == 0)
@@ -373,11 +414,14 @@ static int on_pair(void *user, const char *section, const char *key,
 static int load_file(struct loading *l, const char *file)
 {
     l->file = file;
-    int line = ini_parse(file, on_pair, l);
+    l->in = fopen(file, "re");
+    int line = l->in ? ini_parse_stream(read_line, l, on_pair, l) : 0;
+    int failed = !l->in || ferror(l->in) ? errno : 0;
+    if (l->in)
+        (void)fclose(l->in);
     if (l->status != 0)
         return l->status;
-    if (line == -1) {
-        int failed = errno;
+    if (failed != 0) {
         char sample[256];
         (void)snprintf(sample, sizeof sample, "%.200s.sample", file);
         bool has_sample = failed == ENOENT && access(sample, R_OK) == 0;

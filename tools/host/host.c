@@ -212,14 +212,20 @@ static int put_config(enum dev_kind kind, const char *text, struct err_text *why
     return status ? status : dir_put_file(configs[kind], text, why);
 }
 
-/* "" when there is none. */
+/* Without the indentation of its lines. "" when there is none. */
 static void read_config(enum dev_kind kind, char ret_text[TEXT_MAX])
 {
     int fd = open(configs[kind], O_RDONLY | O_CLOEXEC);
     ssize_t size = fd < 0 ? 0 : read(fd, ret_text, TEXT_MAX - 1);
     if (fd >= 0)
         (void)close(fd);
-    ret_text[size > 0 ? size : 0] = '\0';
+    size_t kept = 0;
+    for (ssize_t i = 0; i < size; i++) {
+        bool starts_line = kept == 0 || ret_text[kept - 1] == '\n';
+        if (!starts_line || (ret_text[i] != ' ' && ret_text[i] != '\t'))
+            ret_text[kept++] = ret_text[i];
+    }
+    ret_text[kept] = '\0';
 }
 
 /* Returns the number in the metaserver's configuration, or 0. *ret_joins: the configuration says

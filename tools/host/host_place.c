@@ -100,6 +100,12 @@ static bool is_in_cairn(const char *path)
     return is_in || dir_has_cairn(path);
 }
 
+static bool fits_in_config(const char *path)
+{
+    bool has_comment = strchr(path, ';') || strstr(path, " #") || strstr(path, "\t#");
+    return strlen(path) <= MOUNT_POINT_MAX && !has_comment && !strchr(path, '\n');
+}
+
 int host_place_check(const struct host *h, const char *word, struct host_place *ret_place)
 {
     char real[PATH_MAX], label[HOST_PATH_MAX + 8];
@@ -108,10 +114,9 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
     if (!realpath(word, real) || stat(real, &st) != 0 || !S_ISDIR(st.st_mode))
         return complain_text(EXIT_NOT_FOUND, "%s: specify the directory where the disk is mounted",
                              word);
-    if (strlen(real) > MOUNT_POINT_MAX || strpbrk(real, ";\n") || strlen(word) > MOUNT_POINT_MAX ||
-        strpbrk(word, ";\n"))
-        return complain_text(EXIT_USAGE, "%s: mount the disk at a shorter path, without a ';'",
-                             word);
+    if (!fits_in_config(real) || !fits_in_config(word))
+        return complain_text(EXIT_USAGE,
+                             "%s: mount the disk at a shorter path, without a ';' or ' #'", word);
     p.device = st.st_dev;
     (void)snprintf(p.mount_point, sizeof p.mount_point, "%.*s", MOUNT_POINT_MAX, real);
     (void)snprintf(p.path, sizeof p.path, "%.*s/cairn", MOUNT_POINT_MAX, real);

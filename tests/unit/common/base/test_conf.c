@@ -101,6 +101,29 @@ static void lists_grow(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "belongs under [colours]"));
 }
 
+/* Indentation, long lines and comments change no value. A '#' after a value is refused. */
+static void lines_are_taken_whole(void)
+{
+    char word[1001] = "", text[4000];
+    memset(word, 'x', sizeof word - 1);
+    (void)snprintf(text, sizeof text,
+                   "\xef\xbb\xbf# %s\r\n [net] # a=b\n  port_count: 7 ; %s\n\tlisten = %s\r\n",
+                   word, word, word);
+    CU_ASSERT_EQUAL(load_text(text), 0);
+    CU_ASSERT_EQUAL(values.port_count, 7);
+    CU_ASSERT_STRING_EQUAL(values.listen, word);
+    CU_ASSERT_EQUAL(load_text("[net]\nlisten = a#b;c"), 0);
+    CU_ASSERT_STRING_EQUAL(values.listen, "a#b;c");
+    CU_ASSERT_EQUAL(load_text("[net]\nlisten = /mnt/d1 # the new disk\n"), -ERR_CONFIG);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, ":2: a comment after a value must begin with ';'"));
+    CU_ASSERT_EQUAL(load_text("[colours]\nred = # none\n"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(load_text(word), -ERR_CONFIG);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, ":1: the line is too long"));
+    char directory[] = "--config=/", zeros[] = "--config=/dev/zero";
+    CU_ASSERT_EQUAL(load_words(directory, NULL), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(load_words(zeros, NULL), -ERR_CONFIG);
+}
+
 /* Each mistake names the place, and an unknown key the nearest known one. */
 static void mistakes_are_explained(void)
 {
@@ -172,5 +195,6 @@ static void spellings_are_understood(void)
 CU_TestInfo conf_tests[] = {{"spellings_are_understood", spellings_are_understood},
                             {"later_sources_win", later_sources_win},
                             {"lists_grow", lists_grow},
+                            {"lines_are_taken_whole", lines_are_taken_whole},
                             {"mistakes_are_explained", mistakes_are_explained},
                             CU_TEST_INFO_NULL};

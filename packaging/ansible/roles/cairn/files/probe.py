@@ -99,7 +99,7 @@ def main():
     key = re.match(r'cairn1-(server|client)-([0-9a-f]{32})-', read('/etc/cairn/key'))
     key_kind, cluster = key.groups() if key else ('', '')
     meta, chunk = read('/etc/cairn/metaserver.conf'), read('/etc/cairn/chunkserver.conf')
-    name = re.search(r'^name\s*=\s*(\S+)', chunk, re.M)
+    name = re.search(r'^\s*name\s*=\s*(\S+)', chunk, re.M)
     # A join that fails leaves the service disabled, so the next run repeats the join.
     if wanted['metadata_only']:
         is_joined = 'metadata_only = yes' in meta and is_enabled('cairn-metaserver')
