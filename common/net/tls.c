@@ -152,10 +152,9 @@ struct tls *tls_create(const struct key *key)
     tls_set_keys(tls, &(struct keys){.first = *key});
     tls->records_per_key = records_per_key;
     SSL_CTX *context = tls->context = SSL_CTX_new(TLS_method());
-    char groups[] = "X25519"; /* OpenSSL's macro casts const away */
+    /* The groups of the key exchange are OpenSSL's, because a FIPS provider may lack X25519. */
     CHECK(context && SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
           SSL_CTX_set_ciphersuites(context, cipher_name) == 1 &&
-          SSL_CTX_set1_groups_list(context, groups) == 1 &&
           SSL_CTX_set_num_tickets(context, 0) == 1);
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);

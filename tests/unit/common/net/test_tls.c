@@ -10,6 +10,7 @@
 #include "common/base/wall.h"
 #include "common/net/sock.h"
 #include "common/net/tls.h"
+#include "common/net/tls_internal.h"
 #include "tests/unit/common/net/fixture.h"
 
 /* ---- who gets in ---- */
@@ -68,6 +69,20 @@ static void client_keys_make_no_servers(void)
         CU_ASSERT_NOT_EQUAL(ask_with(tls, role, why), 0);
     CU_ASSERT_EQUAL(f.served, 2);
     tls_destroy(tls);
+}
+
+/* A caller without X25519, as in FIPS mode, gets in. So does any caller at such a server. */
+static void one_end_may_lack_x25519(void)
+{
+    char why[200], group[] = "P-256";
+    struct tls *plain = tls_create(tls_key(f.tls)), *strict = tls_create(tls_key(f.tls));
+    CHECK(SSL_CTX_set1_groups_list(strict->context, group) == 1);
+    fixture_serve(NULL);
+    CU_ASSERT_EQUAL(ask_with(strict, ROLE_CLIENT, why), 0);
+    CHECK(SSL_CTX_set1_groups_list(f.tls->context, group) == 1);
+    CU_ASSERT_EQUAL(ask_with(plain, ROLE_CLIENT, why), 0);
+    tls_destroy(plain);
+    tls_destroy(strict);
 }
 
 /* S21 */
@@ -585,6 +600,7 @@ static void half_a_handshake_is_closed(void)
     T(client_keys_make_no_servers)            \
     T(one_client_cannot_take_all_connections) \
     T(one_client_cannot_take_all_memory)      \
+    T(one_end_may_lack_x25519)                \
     T(join_lines_end)                         \
     T(both_keys_open_until_one_ends)          \
     T(keys_follow_each_other)                 \
