@@ -385,9 +385,11 @@ static int ask_for_snapshot(struct volumes *v, uint64_t dir, const char *name)
     if (status == 0 && r.is_unflushed)
         return err_set(ERR_BUSY, &v->why,
                        "the snapshot has not reached the disks yet; see: cairn health");
-    if (status == -ERR_REFUSED) /* volume_set has shown that the key is right */
-        return err_set(
-            ERR_RANGE, &v->why,
+    /* volume_set has shown that the key is right. csi-snapshotter takes RESOURCE_EXHAUSTED for
+     * "still in progress", and would then never delete the VolumeSnapshot. */
+    if (status == -ERR_REFUSED)
+        (void)call_fail(
+            v->call, GRPC_FAILED_PRECONDITION,
             "volumes get no snapshots once the cluster has %d, or has them of %d directories",
             SNAPSHOTS_MAX / 4 * 3, SNAPSHOT_LANES / 4 * 3);
     return status;

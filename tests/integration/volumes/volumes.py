@@ -454,7 +454,7 @@ def volumes_leave_lanes_to_the_operator():
     for name in 'v', 'w':
         a.create(name)
     a.snapshot('v', 'last')
-    assert code_of(a.snapshot, 'w', 'too-many') == code_of(a.create, 'x', volume='w') == Code.RESOURCE_EXHAUSTED
+    assert code_of(a.snapshot, 'w', 'too-many') == code_of(a.create, 'x', volume='w') == Code.FAILED_PRECONDITION
     a.delete_snapshot('v@last')
     for name in 'v', 'w':
         a.delete(name)
