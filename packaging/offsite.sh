@@ -39,6 +39,22 @@ remove_snapshots || true # those of a run that has lost power
 is_standby='"role": ?"(standby|promoting|demoting)"' # its files are in the middle of a round, perhaps
 [[ ! $(cairn mirror status -o json 2> /dev/null) =~ $is_standby ]] || fail "this cluster is a standby; run the backup at the primary"
 
+# The words of BACKUP_OPTIONS. Quotes count around a whole word, or a whole value after "=". A backslash belongs to restic's pattern.
+words=() rest="${BACKUP_OPTIONS:-} "
+next_word='^[[:space:]]*(-[^=[:space:]]*=)?("([^"]*)"|'"'([^']*)'|([^\"'[:space:]][^[:space:]]*))[[:space:]]"
+while [[ $rest =~ $next_word ]]; do
+    # The end of a path that was quoted in part, or not at all.
+    [[ ${BASH_REMATCH[5]} != *[\"\'\\] && ( ${words[*]: -2:1} != --exclude || ${BASH_REMATCH[0]// /} = [-/]* ) ]] || break
+    words+=("${BASH_REMATCH[1]}${BASH_REMATCH[3]}${BASH_REMATCH[4]}${BASH_REMATCH[5]}")
+    rest=${rest:${#BASH_REMATCH[0]}}
+done
+[[ $rest != *[![:space:]]* ]] || fail "BACKUP_OPTIONS in offsite.env: put quotes around the whole of a path with blanks"
+
+# systemd reads offsite.env for this service, and a shell reads it for `restic init` and for a restore. Both must find the same values.
+same_for_both="^[[:space:]]*(#.*|(BACKUP_OPTIONS|KEEP)=.*|\\w+=('[^']*'|\"[^\"\$\`\\]*\"|[^[:space:]'\"\$\`\\;&|<>()~]*))?[[:blank:]]*\$"
+unclear=$(grep -snvE "$same_for_both" /etc/cairn/offsite.env | cut -d: -f1 | xargs || true)
+[ -z "$unclear" ] || echo "offsite: a shell and systemd read line $unclear of offsite.env differently; write it as NAME='value'" >&2
+
 holes_max=$(numfmt --from=iec "${HOLES_MAX:-256G}") || fail "HOLES_MAX in offsite.env must be a size, such as 256G"
 # A local repository in a mount of this cluster would be lost with it.
 repository=${RESTIC_REPOSITORY:-} && repository=${repository#local:}
@@ -101,7 +117,7 @@ fi
 # It passes over what BACKUP_OPTIONS exclude by a plain path. Wildcards would match more in find than in restic.
 find_sparse() {
     local word previous='' excluded=()
-    for word in ${BACKUP_OPTIONS:-}; do
+    for word in "${words[@]}"; do
         [[ $previous != --exclude || $word = *[*?[\\]* ]] || excluded+=(-path "${word%/}" -prune -o)
         previous=$word
     done
@@ -133,7 +149,7 @@ fi
 # It also covers the exports at and below it.
 options=() previous=
 top=$(printf %s "$PWD" | sed 's/[[*?\\]/\\&/g')
-for word in ${BACKUP_OPTIONS:-}; do
+for word in "${words[@]}"; do
     case "$previous $word" in
     "--exclude cairn/"*) options+=("$top/$word" --exclude "$top/exports/$word") ;;
     "--exclude exports/cairn/"*) options+=("$top/$word") ;;
@@ -167,7 +183,7 @@ add_exception() {
     if [[ $2 = *[*?[\\]* ]] || [[ $omitted != none && $omitted != "$now" ]]; then except+=(--except '*'); fi
     if [ "$now" != none ] || $is_live; then except+=(--except "$2"); fi
 }
-for word in ${BACKUP_OPTIONS:-}; do
+for word in "${words[@]}"; do
     case "$previous $word" in
     "--exclude cairn/"*) add_exception "$word" "${word#cairn}" ;;
     "--exclude exports/cairn/"*) add_exception "$word" "${word#exports/cairn}" ;;
@@ -181,3 +197,4 @@ cairn offsite done "${except[@]}" || cairn offsite done --except '*'
 # By tags: an incomplete snapshot must not take the place of a complete one.
 # shellcheck disable=SC2086
 [ -z "${KEEP:-}" ] || restic forget --host "$host" --group-by tags --prune $KEEP
+[ -z "$unclear" ] || fail "the backup is complete, but the commands for a restore may fail; put the value in line $unclear of offsite.env in single quotes"

@@ -11,7 +11,7 @@ check "the packages are built" build_packages
 machines_up "$packages" restic rsync
 
 configure() {
-    on "$1" sh -c 'sed "s|^RESTIC_REPOSITORY=.*|RESTIC_REPOSITORY=/srv/elsewhere|; s/^RESTIC_PASSWORD=/&secret/; s/^KEEP=.*/KEEP=\"--keep-last 1\"/" \
+    on "$1" sh -c 'sed "s|^RESTIC_REPOSITORY=.*|RESTIC_REPOSITORY=/srv/elsewhere|; s/^RESTIC_PASSWORD=./&se cret/; s/^KEEP=.*/KEEP=\"--keep-last 1\"/" \
         /usr/share/cairn/offsite.env > /etc/cairn/offsite.env && cairn mount /etc/cairn /mnt/cairn'
 }
 restic() { on "$1" sh -ac '. /etc/cairn/offsite.env && exec restic "$@"' sh "${@:2}"; }
@@ -102,10 +102,14 @@ set_option HOLES_MAX=256G
 set_option 'BACKUP_OPTIONS="--exclude cairn/sparse --dry-run"'
 check "a run that saves nothing fails" fails copy n1
 check "and makes no earlier snapshot complete" test "$(complete n1)" = "$good"
-set_option 'BACKUP_OPTIONS="--exclude cairn/sparse"'
-on n1 sh -c 'mkdir -p /mnt/cairn/bob/cairn/sparse && echo kept > /mnt/cairn/bob/cairn/sparse/file'
+set_option "BACKUP_OPTIONS=\"--exclude cairn/sparse --exclude 'cairn/bob/raw film'\""
+on n1 sh -c 'mkdir -p /mnt/cairn/bob/cairn/sparse && echo out > "/mnt/cairn/bob/raw film" && echo kept > /mnt/cairn/bob/cairn/sparse/file'
 check "the holes of an excluded directory do not count" copy n1
 check "the same path further down is not excluded" test "$(restic n1 dump latest /cairn/bob/cairn/sparse/file)" = kept
+check "a path with a blank is excluded" fails restic n1 dump latest "/cairn/bob/raw film"
+set_option 'OTHER=pa$$word'
+check "a value that a shell reads differently fails the run" fails copy n1
+on n1 sed -i /^OTHER=/d /etc/cairn/offsite.env
 on n1 rm -r /mnt/cairn/bob
 good=$(complete n1)
 
