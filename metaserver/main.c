@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "config.h"
@@ -94,7 +95,10 @@ static void install(void *arg, uint64_t index, uint64_t term)
     dumper_close_all(m->dumper);
     (void)meta_commit(m); /* or the transaction would outlive its database */
     queries_close(m->queries);
-    if (meta_swap_database(m, &why) != 0 || queries_open(m->queries, m->fs, m->view) != 0) {
+    int status = meta_swap_database(m, &why);
+    if (status == -ERR_NO_SPACE)
+        meta_restart_for_space();
+    if (status != 0 || queries_open(m->queries, m->fs, m->view) != 0) {
         log_error("meta.database", "why=\"%s\": exiting; the next start rebuilds the database",
                   why.text);
         exit(3);
@@ -117,11 +121,14 @@ static int joined(void *arg)
     return meta_store_member_file(m);
 }
 
-/* The kernel may have dropped pages that it could not write, also of the database. */
-static void disk_failed(void *arg)
+/* The kernel may have dropped pages that it could not write, also of the database. On btrfs and
+ * ZFS even an overwrite of the log needs space. That is no fault of the disk, and it passes. */
+static void disk_failed(void *arg, int status)
 {
     (void)arg;
     meta_distrust_database();
+    if (status == -ERR_NO_SPACE)
+        meta_restart_for_space();
 }
 
 static const struct raft_driver_ops driver_ops = {
@@ -471,6 +478,27 @@ static int check(struct metaserver *m, enum log_level *ret_level, struct key *re
     return status == 0 ? check_times(o, why) : status;
 }
 
+/* Halves database_max until it fits into the address space, which is only 512 GiB on some arm64
+ * kernels. LMDB maps that size at once, and two databases are open while one replaces the other. A
+ * third share is for the rest of the process. */
+static void fit_database_max(struct metaserver_options *o)
+{
+    constexpr uint64_t shares = 3;
+    constexpr uint64_t least = 32 << 20;
+    uint64_t wanted = o->database_max;
+    for (; o->database_max >= least; o->database_max /= 2) {
+        size_t size = o->database_max > SIZE_MAX / shares ? SIZE_MAX : shares * o->database_max;
+        void *probe = mmap(nullptr, size, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+        if (probe != MAP_FAILED) {
+            CHECK(munmap(probe, size) == 0);
+            break;
+        }
+    }
+    if (o->database_max < wanted)
+        log_info("database.limit", "mib=%llu: the address space allows no larger database_max",
+                 (unsigned long long)o->database_max >> 20);
+}
+
 /* Reads and checks the options. Sets *ret_run if the program shall go on, and else returns its exit
  * status. */
 static int configure(struct metaserver *m, int argc, char **argv, bool *ret_run)
@@ -503,6 +531,7 @@ static int configure(struct metaserver *m, int argc, char **argv, bool *ret_run)
         return 0;
     if (log_open(m->options.log_file[0] ? m->options.log_file : NULL, level) != 0)
         return complain("cannot write the log file");
+    fit_database_max(&m->options);
     m->tls = tls_create(&key);
     *ret_run = true;
     return 0;
@@ -514,6 +543,7 @@ int main(int argc, char **argv)
     struct service service = {.is_ready = false};
     struct err_text why = {""};
     bool run;
+    int status;
     int code = configure(&m, argc, argv, &run);
     if (!run) {
         conf_release(option_table, OPTION_COUNT, &m.options);
@@ -533,8 +563,10 @@ int main(int argc, char **argv)
     loop_timer_init(&m.stop_timer, m.loop, on_stop_timer, &m);
     if (m.options.restore[0]) {
         code = meta_restore(&m, &why) == 0 ? 0 : complain(why.text);
-    } else if (start(&m, &why) != 0) {
+    } else if ((status = start(&m, &why)) != 0) {
         code = complain(why.text);
+        if (status == -ERR_NO_SPACE && meta_has_restarted())
+            meta_restart_for_space();
         stop(&m, false);
     } else if (m.options.force_new_cluster) {
         stop(&m, false);

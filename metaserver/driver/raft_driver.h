@@ -41,8 +41,8 @@ struct raft_driver_ops {
     void (*checkpoint_lost)(void *arg);
     /* Record durably that the next start is without `joining`. An error ends the process. */
     int (*joined)(void *arg);
-    /* The disk failed, and the process ends when this returns. */
-    void (*disk_failed)(void *arg);
+    /* The disk failed with `status`, and the process ends when this returns. */
+    void (*disk_failed)(void *arg, int status);
 };
 
 struct raft_driver_options {

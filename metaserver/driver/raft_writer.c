@@ -24,11 +24,12 @@
 void raft_driver_die(const struct raft_driver *d, const char *what, int status)
 {
     int first = log_store_failure(d->options.log);
+    int cause = first != 0 ? first : status;
     log_error(
         "meta.disk_failed",
         "what=\"%s\" error=%s directory=%s: exiting, so that no unwritten change is acknowledged",
-        what, err_name(first != 0 ? first : status), log_store_dir(d->options.log));
-    d->options.ops->disk_failed(d->options.arg);
+        what, err_name(cause), log_store_dir(d->options.log));
+    d->options.ops->disk_failed(d->options.arg, cause);
     _exit(3); /* at once: no handler may write any more */
 }
 

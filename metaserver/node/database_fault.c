@@ -11,6 +11,9 @@
  * LMDB. So a crash with an odd counter is LMDB's. And if the loop's counter stays at one odd
  * value for CALL_CPU_MAX_MS of processor time, LMDB is in an endless loop.
  *
+ * A process whose write has found the disk full restarts in the same way (R21). RESTART_VARIABLE
+ * tells the next start that it follows a restart, so that it keeps trying while space is short.
+ *
  * The *mark* is the file that lets the next start trust the database. Removing it forces the
  * rebuild. */
 #include "config.h"
@@ -35,9 +38,13 @@ enum {
     PATH_SIZE = 4096,
     CALL_CPU_MAX_MS = 5000, /* of one call of LMDB; the largest commit takes under a second */
     LIFE_MIN_MS = 500,      /* a disk that spoils each new database must not cause a busy loop */
+    SPACE_PAUSE_MS = 2000,  /* as RestartSec of the service */
     EXIT_DISK = 3,          /* systemd does not start it again */
 };
 
+#define RESTART_VARIABLE "_CAIRN_RESTARTED"
+
+static const char no_space[] = "the disk is full";
 static const int crashes[] = {SIGBUS, SIGSEGV, SIGFPE, SIGILL, SIGABRT};
 enum { CRASH_COUNT = sizeof crashes / sizeof crashes[0] };
 
@@ -50,6 +57,7 @@ static struct {
     clockid_t loop_clock;
     uint64_t began_ms;
     atomic_bool may_restart;
+    bool has_restarted;
     const char *_Atomic what;
     sem_t found;
 } fault;
@@ -92,9 +100,9 @@ static const char *wait_for_damage(void)
     }
 }
 
-static void *watch(void *arg)
+/* Returns when the process may restart because of damage, and ends it if it may not. */
+static void report_damage(const char *what)
 {
-    const char *what = wait_for_damage();
     bool restarts = fault.may_restart;
     meta_distrust_database();
     log_error("meta.database",
@@ -102,9 +110,20 @@ static void *watch(void *arg)
               fault.dir, restarts ? "restarting, which" : "exiting; the next start");
     if (!restarts)
         _exit(EXIT_DISK);
+}
+
+static void *watch(void *arg)
+{
+    const char *what = wait_for_damage();
+    if (what == no_space)
+        log_error("meta.space", "%s under %s: restarting until you free some space", what,
+                  fault.dir);
+    else
+        report_damage(what);
+    uint64_t life_min_ms = what == no_space ? SPACE_PAUSE_MS : LIFE_MIN_MS;
     uint64_t life_ms = clock_ms(CLOCK_MONOTONIC) - fault.began_ms;
-    if (life_ms < LIFE_MIN_MS)
-        (void)usleep((useconds_t)(LIFE_MIN_MS - life_ms) * 1000);
+    if (life_ms < life_min_ms)
+        (void)usleep((useconds_t)(life_min_ms - life_ms) * 1000);
     meta_distrust_database(); /* another thread may have written the mark meanwhile */
     (void)execv(fault.program, fault.argv);
     (void)execv("/proc/self/exe", fault.argv); /* an upgrade has removed it */
@@ -116,7 +135,7 @@ static void *watch(void *arg)
 /* ---- the thread that meets the damage ---- */
 
 /* Wakes the thread that restarts, and never returns. */
-static void end(const char *what)
+[[noreturn]] static void end(const char *what)
 {
     fault.what = what;
     (void)sem_post(&fault.found);
@@ -148,6 +167,16 @@ void meta_end_by_damage(void)
     end("error=ERR_CORRUPT: the database is corrupt");
 }
 
+void meta_restart_for_space(void)
+{
+    end(no_space);
+}
+
+bool meta_has_restarted(void)
+{
+    return fault.has_restarted;
+}
+
 /* Ends the process if a request has met damage, unless this process has already rebuilt the
  * database. Then the damage is in the checkpoint or the log too, and restarts would never end. */
 void meta_note_status(const struct metaserver *m, int status)
@@ -166,6 +195,8 @@ void meta_catch_faults(const char *data, char **argv)
     if (readlink("/proc/self/exe", fault.program, sizeof fault.program - 1) < 0)
         (void)snprintf(fault.program, sizeof fault.program, "%s", argv[0]);
     fault.argv = argv;
+    fault.has_restarted = getenv(RESTART_VARIABLE) != nullptr;
+    CHECK(setenv(RESTART_VARIABLE, "1", 1) == 0);
     fault.began_ms = clock_ms(CLOCK_MONOTONIC);
     fault.loop_steps = kv_lmdb_steps();
     CHECK(pthread_getcpuclockid(pthread_self(), &fault.loop_clock) == 0);

@@ -271,6 +271,11 @@ void meta_distrust_database(void);
 /* Restarts or ends the process because the database is damaged. The next start rebuilds the
  * database. Any thread; does not return. */
 void meta_end_by_damage(void);
+/* For a process that must end because a write found the disk full. Executes the program again, and
+ * again after each start that lacks space. Any thread. */
+[[noreturn]] void meta_restart_for_space(void);
+/* True if this process has executed itself. Nobody waits for the result of such a start. */
+[[nodiscard]] bool meta_has_restarted(void);
 /* Calls meta_end_by_damage if a request's `status` is -ERR_CORRUPT, unless this process has rebuilt
  * the database. Then the fault is in checkpoint or log too, and restarts would never end. */
 void meta_note_status(const struct metaserver *m, int status);

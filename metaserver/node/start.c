@@ -73,19 +73,25 @@ static int remove_dir(const char *path, struct err_text *why)
                    strerror(failed));
 }
 
+static enum err failure_of(int error)
+{
+    return err_from_errno(error) == -ERR_NO_SPACE ? ERR_NO_SPACE : ERR_IO;
+}
+
 static int make_dir(const char *path, struct err_text *why)
 {
     if (mkdir(path, 0750) == 0 || errno == EEXIST)
         return 0;
-    return err_set(ERR_IO, why, "cannot create %.180s: %s", path, strerror(errno));
+    return err_set(failure_of(errno), why, "cannot create %.180s: %s", path, strerror(errno));
 }
 
 static int open_state(struct metaserver *m, struct err_text *why)
 {
     struct kv *kv;
-    if (make_dir(m->database, why) != 0)
-        return -ERR_IO;
-    int status = kv_lmdb_open(m->database, m->options.database_max, &kv);
+    int status = make_dir(m->database, why);
+    if (status != 0)
+        return status;
+    status = kv_lmdb_open(m->database, m->options.database_max, &kv);
     if (status != 0)
         return err_set((enum err) - status, why, "cannot open the database in %.160s: %s",
                        m->database, err_text(status));
@@ -162,9 +168,10 @@ static int fill(struct metaserver *m, const char *dir, struct checkpoint_id id,
     struct fs_load *load;
     struct bytes config = {0};
     why->text[0] = '\0';
-    if (make_dir(dir, why) != 0)
-        return -ERR_IO;
-    int status = kv_lmdb_open(dir, m->options.database_max, &kv);
+    int status = make_dir(dir, why);
+    if (status != 0)
+        return status;
+    status = kv_lmdb_open(dir, m->options.database_max, &kv);
     if (status != 0)
         return err_set((enum err) - status, why, "cannot create a database in %.180s: %s", dir,
                        err_text(status));
@@ -222,7 +229,7 @@ int meta_swap_database(struct metaserver *m, struct err_text *why)
     if (status != 0)
         return status;
     if (rename(fresh, m->database) != 0)
-        return err_set(ERR_IO, why, "cannot rename %.180s: %s", fresh, strerror(errno));
+        return err_set(failure_of(errno), why, "cannot rename %.180s: %s", fresh, strerror(errno));
     status = open_state(m, why);
     if (status == 0)
         (void)meta_mark_database(m, "open", NULL); /* else the next start rebuilds it */

@@ -528,6 +528,8 @@ static void on_assertion(MDB_env *env, const char *text)
  * it must not end the trust in the database permanently. */
 static int open_error_of(int code)
 {
+    if (code == ENOMEM) /* the map does not fit into the address space */
+        return -ERR_NO_MEMORY;
     return code == MDB_INVALID && damage_end ? -ERR_IO : error_of(code);
 }
 

@@ -123,6 +123,21 @@ static void judge_exit(const struct daemon *d, int status)
         world_fail("the metaserver trusts the database on a disk that has failed");
 }
 
+/* R21: after a lack of space the process executes itself, which must be as good as an exit. */
+static void judge_restart(const struct daemon *d)
+{
+    while (d->process == error.process && daemon_runs(d)) {
+        const char *after = strstr(process_output(d->process), " meta.disk_failed ");
+        if (!strstr(after, " meta.start ")) {
+            world_sleep_us(MS);
+            continue;
+        }
+        if (error.kind != DISK_NAME && !strstr(after, " database.rebuild "))
+            world_fail("the metaserver trusts the database on a disk that was full");
+        return;
+    }
+}
+
 /* A drill may stop or kill the process meanwhile. */
 static void attend_error(void *arg)
 {
@@ -132,7 +147,10 @@ static void attend_error(void *arg)
     if (status == PROCESS_RUNS)
         status = process_wait(error.process, REACTION_US);
     d->may_exit = false;
-    if (status == PROCESS_RUNS)
+    bool lacks_space = error.number == ENOSPC || error.number == EDQUOT;
+    if (status == PROCESS_RUNS && lacks_space && daemon_has_logged(d, " meta.disk_failed "))
+        judge_restart(d);
+    else if (status == PROCESS_RUNS)
         judge_survivor(d);
     else if (d->is_wanted)
         judge_exit(d, status);

@@ -1,4 +1,5 @@
 /* R21, R22: what metaservers short of room refuse, and what they must not. */
+#include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -186,7 +187,45 @@ static void unknown_space_is_a_final_error(void)
     CU_ASSERT_EQUAL(alone_end(SIGTERM, CALL_MS), 0);
 }
 
+static int refuse_writes(void *arg, const struct disk_call *call)
+{
+    (void)arg;
+    return call->kind == DISK_WRITE || call->kind == DISK_RESIZE ? ENOSPC : 0;
+}
+
+/* R21: on a full btrfs or ZFS, even an overwrite fails. All three work again when space is back. */
+static void outlives_a_full_disk_that_copies_on_write(void)
+{
+    static struct answer answer;
+    struct client_session user = {0};
+    struct bytes body = {0};
+    uint64_t before, after;
+    session_begin(&user);
+    CU_ASSERT_EQUAL_FATAL(file_create(&user, "before the full disk", &before), 0);
+    unsigned leader = daemons_leader();
+    for (unsigned i = 0; i < METAS; i++)
+        daemons_host(i)->system->fault = refuse_writes;
+    ENCODE(meta_mkdir, &body, .caller = caller_of(&user, true), .parent = ROOT_INODE,
+           .name = slice_str("on the full disk"));
+    ask_async(MSG_meta_mkdir, &body, &answer);
+    pause_ms(15000);
+    wait_answer(&answer);
+    CU_ASSERT_NOT_EQUAL(answer.status, 0);
+    bytes_release(&answer.body);
+    CU_ASSERT(daemons_has_said(leader, "meta.disk_failed"));
+    for (unsigned i = 0; i < METAS; i++) {
+        CU_ASSERT_EQUAL_FATAL(daemons_end(i, 1), PROCESS_RUNS);
+        daemons_host(i)->system->fault = NULL;
+    }
+    daemons_wait_all_up();
+    CU_ASSERT_EQUAL(file_stat(before), 0);
+    CU_ASSERT_EQUAL(file_create(&user, "after the full disk", &after), 0);
+    for (unsigned i = 0; i < METAS; i++)
+        CU_ASSERT(daemons_has_said(i, "restarting until you free some space"));
+}
+
 CU_TestInfo daemon_space_tests[] = {
+    {"outlives_a_full_disk_that_copies_on_write", outlives_a_full_disk_that_copies_on_write},
     {"refuses_what_grows", refuses_what_grows},
     {"ample", ample},
     {"unknown_space_is_a_final_error", unknown_space_is_a_final_error},

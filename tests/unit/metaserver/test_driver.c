@@ -42,9 +42,9 @@ static void role_changed(void *arg, enum raft_role role, uint32_t leader, uint64
     (void)arg, (void)role, (void)leader, (void)term;
 }
 
-static void disk_failed(void *arg)
+static void disk_failed(void *arg, int status)
 {
-    (void)arg;
+    (void)arg, (void)status;
 }
 
 static int gather(void *arg, const struct log_entry *entry)

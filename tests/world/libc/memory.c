@@ -105,7 +105,8 @@ static void unmap(struct object *o)
         inode_count_users(o->inode, 0, -1);
         return;
     }
-    sanitizer_unpoison(o->address, o->size); /* it may be the stack of a task that was killed */
+    if (o->size < 1 << 30) /* it may be the stack of a task that was killed */
+        sanitizer_unpoison(o->address, o->size);
     CHECK(munmap(o->address, o->size) == 0);
 }
 
