@@ -3,6 +3,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
 %C%_libfuseroom_a_SOURCES = \
     %D%/mount.c %D%/mount.h \
     %D%/succession.c %D%/succession.h \
+    %D%/trial.c %D%/trial.h \
     %D%/kernel/barrier.c %D%/kernel/barrier.h \
     %D%/kernel/bulk_replies.c %D%/kernel/bulk_replies.h \
     %D%/kernel/estale.c %D%/kernel/estale.h \
@@ -33,6 +34,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/ops_trash.c \
     %D%/ops/ops_xattr.c \
     %D%/ops/removers.c %D%/ops/removers.h \
+    %D%/ops/respond.c %D%/ops/respond.h \
     %D%/ops/request.c %D%/ops/request.h \
     %D%/ops/size_watch.c %D%/ops/size_watch.h \
     %D%/ops/state.h \

@@ -1,15 +1,15 @@
 /* The FUSE session on the client's loop: it mounts, carries requests and replies between the kernel
  * and libfuse, and passes the client's invalidations to the notifier.
  *
- * This file reads /dev/fuse itself, and libfuse writes through write_reply. So it sees each
- * message:
+ * This file reads /dev/fuse itself, and the handlers reply through respond.h. So the mount sees
+ * each message:
  *   1. handle_one reads a request into a *block*, a buffer that a large WRITE keeps for its data.
  *   2. `handle` records its start, for the statistics and the barriers.
  *   3. The *lock filter* holds it back if its process may have lost a lock, and later calls
  *      mount_process or mount_refuse.
  *   4. mount_process has libfuse call the handler in mount_ops. If that does not reply at once, the
  *      lock filter keeps the request, so that it can be run again.
- *   5. write_reply records the end, and sends the reply, or has a worker send it. */
+ *   5. The handler replies, which records the end. */
 #define _GNU_SOURCE /* statx, dup3 */
 #include "fuse/mount.h"
 
@@ -17,6 +17,7 @@
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -39,39 +40,13 @@
 #include "fuse/kernel/timing.h"
 #include "fuse/ops/trace.h"
 #include "fuse/ops/write_backs.h"
-#include "fuse/process/tuning.h"
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
 
 enum { MOUNT_REQUESTS_PER_WAKE = 32 }; /* then the loop flushes what they asked for */
 
-static void on_init(void *arg, struct fuse_conn_info *conn)
-{
-    (void)arg;
-    conn->max_write = MOUNT_WRITE_MAX;
-    conn->max_background = TUNING_BACKGROUND;
-    conn->congestion_threshold = TUNING_BACKGROUND * 3 / 4;
-    /* Five features stay off:
-     *   - Splice costs 1.5 to 5 times as much as copying.
-     *   - AUTO_INVAL_DATA would drop a file's pages whenever its mtime changes.
-     *   - EXPLICIT_INVAL_DATA would keep the pages when another mount has made the file longer. The
-     *     last page would then show zeros behind the old end.
-     *   - With the writeback cache, the kernel would own sizes and times.
-     *   - With READDIRPLUS_AUTO, a program that lists first and calls stat later gets attributes
-     *     only with the first reply. ops_dir.c decides instead. */
-    conn->want &= ~(unsigned)(FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE |
-                              FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_EXPLICIT_INVAL_DATA |
-                              FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_READDIRPLUS_AUTO);
-    /* With ACLs, modes come as they were asked for, and the umask beside them. */
-    conn->want |=
-        conn->capable & (FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_ASYNC_DIO |
-                         FUSE_CAP_ASYNC_READ | FUSE_CAP_READDIRPLUS | FUSE_CAP_EXPORT_SUPPORT |
-                         FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
-}
-
 static const struct fuse_lowlevel_ops mount_ops = {
-    .init = on_init,
     .lookup = ops_lookup,
     .forget = ops_forget,
     .getattr = ops_getattr,
@@ -113,63 +88,6 @@ static const struct fuse_lowlevel_ops mount_ops = {
 
 /* ---- between libfuse and the kernel ---- */
 
-static void count_reply(void *arg, void *take_call)
-{
-    struct mount *m = arg;
-    struct timed_call *t = take_call;
-    if (t && !m->ended) { /* else the client may be gone */
-        barriers_on_reply(&m->barriers, &t->barrier, loop_now_ms());
-        client_count_call(m->client, &t->call);
-        if (m->trace)
-            trace_add(m, t);
-    }
-    free(t);
-}
-
-static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
-{
-    struct mount *m = arg;
-    /* The kernel's INIT is saved in the ledger. A successor replays it to libfuse, and drops the
-     * reply. */
-    if (!m->init_done) {
-        m->init_done = protocol_patch_init(m->request, m->request_size, iov, count, &m->kernel);
-        if (ledger_find(m->ledger, KEPT_INIT, 0, NULL))
-            return 0; /* a predecessor has replied */
-        if (m->init_done)
-            ledger_put(m->ledger, KEPT_INIT, 0, slice_of(m->device, sizeof m->device),
-                       slice_of(m->request, m->request_size));
-    }
-    /* The lock filter takes a reply that asks for the request to be checked and run again. */
-    if (lock_filter_takes_reply(m->lock_filter, iov))
-        return 0;
-    struct timed_call *t = timing_end(&m->calls, iov, count);
-    /* The buffer of a direct read may be a mapped file of this mount. Writing the reply can then
-     * block on a page lock that only the loop releases, so a worker writes it (L71). */
-    bool may_block = t && t->is_direct_read && m->mappable_count > 0;
-    bool may_be_bulk = t && m->is_answering_in_full && !may_block;
-    if (may_be_bulk && bulk_replies_take(&m->bulk_replies, iov, count, t)) {
-        barriers_before_reply(&m->barriers, &t->barrier);
-        return 0;
-    }
-    if (!may_be_bulk)
-        bulk_replies_await(m->loop);
-    if (may_block) {
-        barriers_before_reply(&m->barriers, &t->barrier);
-        side_replies_send(m->side_replies, iov, count, t);
-        return 0;
-    }
-    count_reply(m, t);
-    return writev(fd, iov, count);
-}
-
-static ssize_t read_request(int fd, void *space, size_t size, void *arg)
-{
-    (void)arg;
-    return read(fd, space, size);
-}
-
-static const struct fuse_custom_io custom_io = {.writev = write_reply, .read = read_request};
-
 void mount_stop(struct mount *m)
 {
     if (m->ended)
@@ -188,10 +106,17 @@ static void mount_process(struct mount *m, struct buf *block, const uint8_t *req
     m->request_size = size;
     m->request_block = block;
     m->is_block_taken = false;
-    fuse_session_process_buf(m->session, &buffer);
+    m->unclaimed = timing_find(&m->calls, request, size);
+    if (protocol_is_known(request))
+        fuse_session_process_buf(m->session, &buffer);
     m->request = NULL;
     m->request_size = 0;
-    if (timing_is_running(&m->calls, request, size))
+    /* It has reached no handler. If libfuse has refused it, the kernel ignores this second reply.
+     */
+    if (m->unclaimed)
+        respond_refuse(m, m->unclaimed, ENOSYS);
+    m->unclaimed = NULL;
+    if (timing_find(&m->calls, request, size))
         lock_filter_keep(m->lock_filter, m->is_block_taken ? block : NULL, request, size);
     if (m->is_block_taken && block == m->block) {
         buf_unref(m->block);
@@ -207,12 +132,11 @@ static void mount_refuse(struct mount *m, struct buf *block, const uint8_t *requ
     struct fuse_in_header in;
     memcpy(&in, request, sizeof in);
     int error = in.opcode == FUSE_READ ? ENOLCK : EIO;
-    struct fuse_out_header out = {.len = sizeof out, .error = -error, .unique = in.unique};
     m->is_refusing = in.opcode == FUSE_WRITE;
     if (m->is_refusing)
         mount_process(m, block, request, size);
     else
-        (void)write_reply(fuse_session_fd(m->session), &(struct iovec){&out, sizeof out}, 1, m);
+        respond_refuse(m, timing_find(&m->calls, request, size), error);
     m->is_refusing = false;
 }
 
@@ -223,9 +147,34 @@ static uint8_t *request_space(struct mount *m)
     return m->block->data + MOUNT_READ_AT;
 }
 
+/* True if the request is INIT. It is saved in the ledger, and a successor replays it to learn the
+ * kernel's traits. */
+static bool take_init(struct mount *m, const uint8_t *request, size_t size)
+{
+    struct fuse_in_header header;
+    struct fuse_init_out out;
+    if (!protocol_accept_init(request, size, &out, &m->kernel))
+        return false;
+    memcpy(&header, request, sizeof header);
+    if (!ledger_find(m->ledger, KEPT_INIT, 0, NULL)) {
+        struct fuse_out_header head = {.len = sizeof head + sizeof out, .unique = header.unique};
+        const struct iovec reply[] = {{&head, sizeof head}, {&out, sizeof out}};
+        ledger_put(m->ledger, KEPT_INIT, 0, slice_of(m->device, sizeof m->device),
+                   slice_of(request, size));
+        (void)!writev(fuse_session_fd(m->session), reply, 2); /* a read shows an unmount, too */
+    }
+    m->ready = true;
+    write_backs_start(m);
+    if (m->on_ready)
+        m->on_ready(m->arg);
+    return true;
+}
+
 static void handle(struct mount *m, const uint8_t *request, size_t size)
 {
     struct fuse_in_header header;
+    if (!m->ready && take_init(m, request, size))
+        return;
     memcpy(&header, request, sizeof header);
     /* Tells a handover that its trial process uses this mount. */
     if ((pid_t)header.pid == m->watched)
@@ -240,12 +189,6 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
         barriers_on_request(&m->barriers, &t->barrier, t->began_us / 1000);
     if (lock_filter_lets_pass(m->lock_filter, request, size))
         mount_process(m, m->block, request, size);
-    if (m->init_done && !m->ready) {
-        m->ready = true;
-        write_backs_start(m);
-        if (m->on_ready)
-            m->on_ready(m->arg);
-    }
 }
 
 void mount_replay(struct mount *m, struct slice request)
@@ -273,10 +216,6 @@ static bool handle_one(struct mount *m)
     memcpy(at, parts[0].iov_base, LEDGER_SCRATCH_BYTES);
     handle(m, at, protocol_translate(at, (size_t)size, m->kernel.has_long_setxattr));
     memset(ledger_scratch(m->ledger), 0, sizeof(struct fuse_in_header));
-    if (fuse_session_exited(m->session)) {
-        mount_stop(m);
-        return false;
-    }
     return true;
 }
 
@@ -316,6 +255,8 @@ bool mount_is_in_place(const struct mount *m)
  * of /dev/fuse shows the same, so it replaces the real one in that case. */
 static void unmount_own(struct mount *m)
 {
+    if (!m->has_mounted) /* libfuse does not know the path */
+        return;
     if (!mount_is_in_place(m)) {
         int unused = open("/dev/fuse", O_RDWR | O_CLOEXEC);
         if (unused < 0)
@@ -419,6 +360,7 @@ static int mount_in_kernel(struct mount *m, const struct mount_options *options,
         return err_set(ERR_IO, why, "cannot mount on %s: %s", path,
                        access("/dev/fuse", R_OK | W_OK) == 0 ? "refused by the system"
                                                              : "/dev/fuse is not accessible");
+    m->has_mounted = true;
     (void)device_at(path, m->device);
     int error =
         options->flags & MS_NOSYMFOLLOW ? remount_in_kernel(path, MS_BIND | options->flags) : 0;
@@ -427,11 +369,38 @@ static int mount_in_kernel(struct mount *m, const struct mount_options *options,
                                 strerror(error));
 }
 
+/* libfuse takes an open connection by a path of this form, and mounts nothing. */
+static int adopt_connection(struct mount *m, int served, struct err_text *why)
+{
+    char path[32];
+    (void)snprintf(path, sizeof path, "/dev/fd/%d", served);
+    if (fuse_session_mount(m->session, path) != 0)
+        return err_set(ERR_IO, why, "libfuse does not accept the connection of the running mount");
+    return 0;
+}
+
+/* libfuse takes no request before an INIT, but must not answer that of the kernel. So it gets one
+ * that offers no feature. The kernel ignores the reply, whose number it does not know. */
+static int start_session(struct mount *m, struct err_text *why)
+{
+    struct {
+        struct fuse_in_header header;
+        struct fuse_init_in in;
+    } init = {{.len = sizeof init, .opcode = FUSE_INIT, .unique = UINT64_C(1) << 62},
+              {.major = FUSE_KERNEL_VERSION, .minor = PROTOCOL_MINOR}};
+    fuse_session_process_buf(m->session, &(struct fuse_buf){.mem = &init, .size = sizeof init});
+    if (fuse_session_exited(m->session))
+        return err_set(ERR_IO, why, "libfuse %s cannot start a session", fuse_pkgversion());
+    return 0;
+}
+
 static int attach(struct mount *m, const struct mount_options *options, struct err_text *why)
 {
-    int status = options->served ? 0 : mount_in_kernel(m, options, why);
-    int fd = options->served ? options->served : fuse_session_fd(m->session);
-    struct invalidations_options notifier = {.device = fd,
+    int status = options->served ? adopt_connection(m, options->served, why)
+                                 : mount_in_kernel(m, options, why);
+    if (status == 0)
+        status = start_session(m, why);
+    struct invalidations_options notifier = {.device = fuse_session_fd(m->session),
                                              .lifeline =
                                                  options->anchor ? options->anchor->lifeline : -1,
                                              .mount_point = options->mount_point,
@@ -440,9 +409,7 @@ static int attach(struct mount *m, const struct mount_options *options, struct e
                                              .arg = m};
     if (status == 0)
         status = invalidations_create(m->loop, &notifier, &m->invalidations, why);
-    if (status == 0)
-        CHECK(fuse_session_custom_io(m->session, &custom_io, fd) == 0);
-    else
+    if (status != 0 && m->has_mounted)
         fuse_session_unmount(m->session);
     return status;
 }
@@ -480,6 +447,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->groups = xmalloc(GROUPS_MAX * sizeof *m->groups);
     map_init(&m->handles, 0);
     map_init(&m->calls, 0);
+    map_init(&m->claimed, 0);
     map_init(&m->names, 0);
     m->lock_filter = lock_filter_create(m, mount_process, mount_refuse);
     m->removers = removers_create(m->ledger);
@@ -488,9 +456,9 @@ int mount_create(struct client *client, const struct mount_options *options,
     int fd = fuse_session_fd(m->session);
     int flags = fcntl(fd, F_GETFL);
     CHECK(flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0);
-    m->side_replies = side_replies_create(m->loop, fd, count_reply, m);
+    m->side_replies = side_replies_create(m->loop, fd, respond_count, m);
     m->bulk_replies = (struct bulk_replies){
-        .loop = m->loop, .client = client, .device = fd, .sent = count_reply, .arg = m};
+        .loop = m->loop, .client = client, .device = fd, .sent = respond_count, .arg = m};
     bulk_replies_init(&m->bulk_replies);
     client_on_discard(client, on_discard, m);
     client_on_inval(client, on_inval, m);
@@ -527,6 +495,7 @@ void mount_destroy(struct mount *m)
     buf_unref(m->block);
     free(m->groups);
     map_release(&m->handles);
+    map_release(&m->claimed);
     timing_release(&m->calls);
     trace_stop(m);
     moved_release(&m->names);

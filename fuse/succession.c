@@ -2,7 +2,7 @@
  *
  * A handover takes these steps, which a timer checks every LOOK_MS:
  *   1. `cairn-mount --replace` sends an ioctl (on_replace).
- *   2. A child process runs the installed program as a *trial*, which must reach the cluster.
+ *   2. A child process runs the installed program as a *trial* (trial.h).
  *   3. The mount stops reading requests, and waits until it is *at rest*: nothing is dirty, and
  *      only waits for locks and the ioctl lack a reply.
  *   4. hand_over writes these requests and some caches to the ledger, and executes the program.
@@ -95,7 +95,7 @@ static void give_up(struct handover *h, int error, const char *why)
     loop_timer_stop(&h->look);
     if (!h->m->ended)
         loop_watch_read(&h->m->watch, true);
-    fuse_reply_err(h->req, error);
+    respond_error(h->req, error);
     h->req = NULL;
 }
 
@@ -178,11 +178,11 @@ static void on_replace(struct handover *h, fuse_req_t req)
     uid_t uid = fuse_req_ctx(req)->uid;
     bool may_ask = uid == 0 || uid == geteuid();
     if (h->is_restoring) {
-        fuse_reply_ioctl(req, 0, NULL, 0);
+        respond_ioctl(req, NULL, 0);
         return;
     }
     if (!may_ask || h->req) {
-        fuse_reply_err(req, may_ask ? EALREADY : EPERM);
+        respond_error(req, may_ask ? EALREADY : EPERM);
         return;
     }
     if (h->trial > 0)

@@ -1,5 +1,5 @@
-/* The parts of the kernel's protocol that libfuse 3.14 does not pass on. In this order: patches of
- * INIT and of newer requests, the notifications that the notifier writes to the device, and
+/* The parts of the kernel's protocol that libfuse 3.14 does not pass on. In this order: the reply
+ * to INIT, patches of newer requests, the notifications that the notifier writes to the device, and
  * functions that read single fields from a raw request. */
 #include "fuse/kernel/protocol.h"
 
@@ -9,6 +9,8 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
+
+#include "fuse/process/tuning.h"
 
 #include "common/base/banned.h"
 
@@ -29,27 +31,46 @@ static const void *arguments(const uint8_t *request, size_t size, uint32_t opcod
     return request + sizeof header;
 }
 
-bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
-                         struct kernel_traits *traits)
+/* Four features stay off:
+ *   - AUTO_INVAL_DATA would drop a file's pages whenever its mtime changes.
+ *   - EXPLICIT_INVAL_DATA would keep the pages when another mount has made the file longer. The
+ *     last page would then show zeros behind the old end.
+ *   - With the writeback cache, the kernel would own sizes and times.
+ *   - With READDIRPLUS_AUTO, a program that lists first and calls stat later gets attributes only
+ *     with the first reply. ops_dir.c decides instead. */
+static constexpr uint32_t WANTED_FLAGS =
+    FUSE_INIT_EXT | FUSE_BIG_WRITES | FUSE_MAX_PAGES | FUSE_ASYNC_READ | FUSE_ASYNC_DIO |
+    FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC | FUSE_EXPORT_SUPPORT |
+    FUSE_DO_READDIRPLUS | FUSE_CACHE_SYMLINKS | FUSE_SETXATTR_EXT | FUSE_POSIX_ACL |
+    FUSE_DONT_MASK |         /* modes come as they were asked for, with the umask */
+    FUSE_PARALLEL_DIROPS |   /* 7 times the lookups per second at 5 ms of latency */
+    FUSE_HANDLE_KILLPRIV_V2; /* the mount clears set-id bits: no getxattr per write */
+
+bool protocol_accept_init(const uint8_t *request, size_t size, struct fuse_init_out *ret_reply,
+                          struct kernel_traits *traits)
 {
     const size_t short_size = offsetof(struct fuse_init_in, flags2); /* before Linux 5.17 */
     struct fuse_init_in offered = {0};
     const void *in = arguments(request, size, FUSE_INIT, short_size);
-    if (!in || count < 2 || reply[0].iov_len < sizeof(struct fuse_out_header) ||
-        reply[1].iov_len < sizeof(struct fuse_init_out))
+    if (!in)
         return false;
-    const struct fuse_out_header *header = reply[0].iov_base;
-    if (header->error != 0)
-        return true;
     bool is_long = arguments(request, size, FUSE_INIT, sizeof offered) != NULL;
     memcpy(&offered, in, is_long ? sizeof offered : short_size);
-    struct fuse_init_out *out = reply[1].iov_base;
-    out->flags |= offered.flags & (FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT |
-                                   FUSE_SETXATTR_EXT);
-    out->flags2 |= offered.flags2 & (DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS);
-    traits->flags_set_id = (out->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
-    traits->has_long_setxattr = (out->flags & FUSE_SETXATTR_EXT) != 0;
-    traits->maps_direct_files = (out->flags2 & DIRECT_IO_ALLOW_MMAP) != 0;
+    *ret_reply = (struct fuse_init_out){
+        .major = FUSE_KERNEL_VERSION,
+        .minor = PROTOCOL_MINOR,
+        .flags = offered.flags & WANTED_FLAGS,
+        .flags2 = offered.flags2 & (DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS),
+        .max_readahead = offered.max_readahead,
+        .max_write = MOUNT_WRITE_MAX,
+        .max_pages = (uint16_t)(MOUNT_WRITE_MAX / getpagesize()),
+        .max_background = TUNING_BACKGROUND,
+        .congestion_threshold = TUNING_BACKGROUND * 3 / 4,
+        .time_gran = 1,
+    };
+    traits->flags_set_id = (ret_reply->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
+    traits->has_long_setxattr = (ret_reply->flags & FUSE_SETXATTR_EXT) != 0;
+    traits->maps_direct_files = (ret_reply->flags2 & DIRECT_IO_ALLOW_MMAP) != 0;
     return true;
 }
 
@@ -76,6 +97,13 @@ size_t protocol_translate(uint8_t *request, size_t size, bool long_setxattr)
     header.len = (uint32_t)size;
     memcpy(request, &header, sizeof header);
     return size;
+}
+
+bool protocol_is_known(const uint8_t *request)
+{
+    struct fuse_in_header header;
+    memcpy(&header, request, sizeof header);
+    return header.opcode <= FUSE_COPY_FILE_RANGE;
 }
 
 void protocol_refuse(int fd, const uint8_t *request, size_t size, int error)

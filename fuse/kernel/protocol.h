@@ -14,6 +14,7 @@
 #include "fuse/kernel/barrier.h"
 
 enum {
+    PROTOCOL_MINOR = 38, /* of the version that the mount speaks, with any libfuse */
     MOUNT_WRITE_MAX = 1 << 20,
     /* Requests are read so far behind the start of a block that the data of a WRITE, behind its 80
      * bytes of headers, begins on a page. */
@@ -33,15 +34,12 @@ struct kernel_traits {
     bool detaches_on_error;  /* a failed lookup ends the mounts below the name (not in 7.3) */
 };
 
-/* Adds flags to the reply to INIT that libfuse 3.14 never sets, if the kernel has offered them:
- *   - parallel lookups and readdirs in one directory (7 times the lookups per second at 5 ms of
- *     server latency);
- *   - set-id bits cleared by the mount, which saves a getxattr per write;
- *   - shared mappings of files that were opened with O_APPEND;
- *   - SYNCFS.
- * True if `reply` was the reply to INIT. It then sets the traits that INIT shows. */
-bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
-                         struct kernel_traits *traits);
+/* True if the request is INIT. It then makes the reply, and sets the traits that INIT shows. The
+ * mount makes this reply itself, because libfuse 3.14 lacks some of the flags, and each later
+ * release has other defaults. */
+struct fuse_init_out;
+bool protocol_accept_init(const uint8_t *request, size_t size, struct fuse_init_out *ret_reply,
+                          struct kernel_traits *traits);
 
 /* Changes requests that libfuse 3.14 does not know into those of the same form. TMPFILE becomes
  * CREATE with PROTOCOL_NO_NAME. SYNCFS becomes ACCESS, which the kernel never sends to a mount with
@@ -50,6 +48,9 @@ bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec
 #define PROTOCOL_NO_NAME "/"
 enum { PROTOCOL_KILL_SGID = 1 << 30 };
 size_t protocol_translate(uint8_t *request, size_t size, bool long_setxattr);
+/* False for a translated request that is newer than the mount. A newer libfuse must not get it: it
+ * may pass it to the handler of an older request, past the lock filter. */
+bool protocol_is_known(const uint8_t *request);
 
 /* True for a WRITE, or a SETATTR of the size, whose caller may not keep set-id bits. */
 bool protocol_write_kills_setid(const uint8_t *request, size_t size);

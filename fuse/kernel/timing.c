@@ -1,7 +1,6 @@
 /* Times the kernel's requests from their arrival to their reply. */
 #include "fuse/kernel/timing.h"
 
-#include <errno.h>
 #include <linux/fuse.h>
 #include <stdlib.h>
 #include <string.h>
@@ -76,32 +75,25 @@ const struct timed_call *timing_begin(struct map *calls, const uint8_t *request,
     return t;
 }
 
-bool timing_is_running(const struct map *calls, const uint8_t *request, size_t size)
+struct timed_call *timing_find(const struct map *calls, const uint8_t *request, size_t size)
 {
     struct fuse_in_header header;
     if (size < sizeof header)
-        return false;
+        return NULL;
     memcpy(&header, request, sizeof header);
-    return is_call(header.opcode) && map_get(calls, header.unique);
+    return is_call(header.opcode) ? map_get(calls, header.unique) : NULL;
 }
 
-struct timed_call *timing_end(struct map *calls, const struct iovec *message, int count)
+void timing_end(struct map *calls, struct timed_call *t, int error, size_t bytes)
 {
-    const struct fuse_out_header *header = message[0].iov_base;
-    struct timed_call *t = header->unique != 0 ? map_remove(calls, header->unique) : NULL;
-    if (!t)
-        return NULL;
-    t->call.error = -header->error;
-    if (t->opcode == FUSE_LOOKUP && count > 1 &&
-        ((const struct fuse_entry_out *)message[1].iov_base)->nodeid == 0)
-        t->call.error = ENOENT;   /* a negative entry, which the kernel may cache */
+    (void)map_remove(calls, t->barrier.unique);
+    t->call.error = error;
     if (t->opcode != FUSE_SETLKW) /* a wait for a lock is no latency */
         t->call.duration_us = loop_now_us() - t->began_us;
     if (t->opcode == FUSE_READ)
-        t->call.read_bytes = header->len - (uint32_t)sizeof *header;
-    if (t->opcode == FUSE_WRITE && count > 1)
-        t->call.write_bytes = ((const struct fuse_write_out *)message[1].iov_base)->size;
-    return t;
+        t->call.read_bytes = (uint32_t)bytes;
+    if (t->opcode == FUSE_WRITE)
+        t->call.write_bytes = (uint32_t)bytes;
 }
 
 void timing_release(struct map *calls)

@@ -1,10 +1,7 @@
 /* Times the kernel's requests from their arrival to their reply, for `cairn top` and `cairn trace`.
- * It reads the raw messages, so no operation has to count itself. On the loop, unless said
- * otherwise. */
+ * It reads the raw messages, so no operation has to count itself. On the loop. */
 #ifndef CAIRN_FUSE_KERNEL_TIMING_H
 #define CAIRN_FUSE_KERNEL_TIMING_H
-
-#include <sys/uio.h>
 
 #include "client/api/client.h"
 #include "common/base/map.h"
@@ -24,11 +21,11 @@ struct timed_call {
  * Returns the new entry; NULL if the request gets no reply. */
 const struct timed_call *timing_begin(struct map *calls, const uint8_t *request, size_t size,
                                       bool keeps_name);
-/* True if the request awaits its reply. */
-bool timing_is_running(const struct map *calls, const uint8_t *request, size_t size);
-/* The call to which `message` is the reply, or NULL; the caller frees it. Any thread may pass a
- * notification: it is no reply. */
-struct timed_call *timing_end(struct map *calls, const struct iovec *message, int count);
+/* The entry of the request if it awaits its reply; else NULL. */
+struct timed_call *timing_find(const struct map *calls, const uint8_t *request, size_t size);
+/* Takes `t` out of `calls`; the caller frees it. `error` is an errno value or 0, and `bytes` is
+ * what a read or a write has moved. */
+void timing_end(struct map *calls, struct timed_call *t, int error, size_t bytes);
 void timing_release(struct map *calls);
 
 #endif

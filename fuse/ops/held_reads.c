@@ -31,9 +31,9 @@ static void answer(struct held_read *take_read, int status)
 {
     fuse_req_t req = request_end(take_read->r);
     if (req && status != 0)
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
     else if (req)
-        fuse_reply_buf(req, take_read->data, take_read->size);
+        respond_data(req, take_read->data, take_read->size);
     list_remove(&take_read->node);
     free(take_read);
 }

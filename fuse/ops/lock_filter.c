@@ -378,11 +378,10 @@ void lock_filter_keep(struct lock_filter *f, struct buf *block, const uint8_t *r
         map_put(&f->running, header_of(request).unique, kept_create(block, request, size)));
 }
 
-bool lock_filter_takes_reply(struct lock_filter *f, const struct iovec *reply)
+bool lock_filter_takes_reply(struct lock_filter *f, uint64_t unique, int error)
 {
-    const struct fuse_out_header *header = reply[0].iov_base;
-    struct kept *k = map_remove(&f->running, header->unique);
-    bool is_again = k && header->error == -err_errno(-ERR_ASK_AGAIN);
+    struct kept *k = map_remove(&f->running, unique);
+    bool is_again = k && error == err_errno(-ERR_ASK_AGAIN);
     if (is_again)
         hold(f, k);
     else

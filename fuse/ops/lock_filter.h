@@ -10,8 +10,6 @@
 #ifndef CAIRN_FUSE_OPS_LOCK_FILTER_H
 #define CAIRN_FUSE_OPS_LOCK_FILTER_H
 
-#include <sys/uio.h>
-
 #include "fuse/ops/state.h"
 
 /* Gets a request that lies in `block`, never from inside another request. A WRITE may take a
@@ -35,9 +33,9 @@ bool lock_filter_refuses_write_back(const struct lock_filter *f, const struct cl
  * reference is enough; NULL = the lock filter makes a copy. */
 void lock_filter_keep(struct lock_filter *f, struct buf *block, const uint8_t *request,
                       size_t size);
-/* Call it with each reply. True if the request begins again, and the kernel must not get this
- * reply. */
-bool lock_filter_takes_reply(struct lock_filter *f, const struct iovec *reply);
+/* Call it for each reply, with its errno value or 0. True if the request begins again, and the
+ * kernel must not get this reply. */
+bool lock_filter_takes_reply(struct lock_filter *f, uint64_t unique, int error);
 
 /* True if no request is without a reply, but waits for locks and the REPLACE_IOCTL. A successor can
  * run these again. */

@@ -13,7 +13,7 @@ static void answer(void *arg)
     size_t size = ((struct request *)arg)->size;
     fuse_req_t req = request_end(arg);
     if (req)
-        fuse_reply_write(req, size);
+        respond_write(req, size);
 }
 
 static void on_size(void *arg, int status)
@@ -47,7 +47,7 @@ void ops_copy_range(fuse_req_t req, fuse_ino_t from_inode, off_t from_offset,
     (void)from_inode;
     struct client_caller who = request_anybody(req);
     if (flags != 0 || from_offset != to_offset || to_offset < 0) {
-        fuse_reply_err(req, EOPNOTSUPP);
+        respond_error(req, EOPNOTSUPP);
         return;
     }
     struct request *r = request_new(req);

@@ -134,7 +134,7 @@ static void reply(struct request *r, unsigned index, enum batch_age age)
         .req = req, .at = space, .left = size, .plus = plus, .may_show = may_show, .age = age};
     if (add_dots(&f, d, offset))
         add_entries(&f, d, index);
-    fuse_reply_buf(req, space, size - f.left);
+    respond_data(req, space, size - f.left);
     free(space);
 }
 
@@ -233,7 +233,7 @@ void ops_opendir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     struct directory *d = ops_add_directory(m, ledger_new_key(m->ledger), &as);
     ops_keep_directory(m, d);
     fi->fh = d->number;
-    if (fuse_reply_open(req, fi) != 0)
+    if (respond_open(req, fi) != 0)
         ops_close_directory(m, d);
 }
 
@@ -255,7 +255,7 @@ void ops_releasedir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     (void)inode;
     ops_close_directory(request_mount(req), directory_of(req, fi));
-    fuse_reply_err(req, 0);
+    respond_error(req, 0);
 }
 
 /* Three losses fail the sync: any lost change that this descriptor has not reported, a loss in this

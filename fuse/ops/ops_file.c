@@ -68,25 +68,18 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     /* The reply may have to wait until the kernel has the file's size. */
     if (is_wanted && status == 0 && !r->is_direct && held_reads_take(arg, pieces, count, size))
         return;
-    struct mount *m = r->m;
     bool is_full = size == r->size;
     fuse_req_t req = request_end(arg);
     if (!req)
         return;
     if (status != 0) {
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
         return;
     }
-    struct iovec iov[CLIENT_READ_PIECES_MAX];
-    CHECK(count <= CLIENT_READ_PIECES_MAX);
-    for (unsigned i = 0; i < count; i++)
-        iov[i] = (struct iovec){
-            .iov_base = (void *)(uintptr_t)pieces[i].data,
-            .iov_len = pieces[i].size,
-        };
-    m->is_answering_in_full = is_full;
-    fuse_reply_iov(req, iov, (int)count);
-    m->is_answering_in_full = false;
+    if (is_full)
+        respond_full_read(req, pieces, count);
+    else
+        respond_pieces(req, pieces, count);
 }
 
 static void read_direct(void *arg)
@@ -122,7 +115,7 @@ static void answer_write(void *arg)
     size_t size = r->size;
     fuse_req_t req = request_end(r);
     if (req)
-        fuse_reply_write(req, size);
+        respond_write(req, size);
 }
 
 static void sync_file(struct request *r, client_done_fn *done)
@@ -385,7 +378,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
 {
     struct mount *m = request_mount(req);
     if (size == 0) {
-        fuse_reply_write(req, 0);
+        respond_write(req, 0);
         return;
     }
     struct request *r = request_new(req);
@@ -548,11 +541,11 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off
 {
     enum client_fallocate_mode how = convert_fallocate(mode);
     if (how == 0) {
-        fuse_reply_err(req, EOPNOTSUPP);
+        respond_error(req, EOPNOTSUPP);
         return;
     }
     if (offset < 0 || size <= 0) {
-        fuse_reply_err(req, EINVAL);
+        respond_error(req, EINVAL);
         return;
     }
     struct client_caller who = request_anybody(req);

@@ -61,7 +61,7 @@ static void on_locked(void *arg, int status)
     fuse_req_interrupt_func(req, NULL, NULL);
     free(r);
     if (status != 0 || inode == 0) {
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
         return;
     }
     struct request *granted = request_new(req);
@@ -151,7 +151,7 @@ static void on_found(void *arg, int status, const struct client_lock *lock)
     if (!req)
         return;
     if (status != 0) {
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
         return;
     }
     struct flock out = {.l_type = fcntl_type_of(lock->type),
@@ -159,7 +159,7 @@ static void on_found(void *arg, int status, const struct client_lock *lock)
                         .l_start = (off_t)lock->first,
                         .l_len = lock->last == LOCK_END ? 0 : (off_t)(lock->last - lock->first + 1),
                         .l_pid = (pid_t)lock->pid};
-    (void)fuse_reply_lock(req, &out);
+    respond_lock(req, &out);
 }
 
 void ops_getlk(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, struct flock *lock)

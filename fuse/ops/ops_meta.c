@@ -75,11 +75,11 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
         return;
     if (status == 0) {
         struct fuse_entry_param entry = request_entry(request_mount(req), attr, valid_ms);
-        fuse_reply_entry(req, &entry);
+        respond_entry(req, &entry);
     } else if (valid_ms != 0) {
-        fuse_reply_entry(req, &(struct fuse_entry_param){.entry_timeout = valid_ms / 1000.0});
+        respond_entry(req, &(struct fuse_entry_param){.entry_timeout = valid_ms / 1000.0});
     } else {
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
     }
 }
 
@@ -216,7 +216,7 @@ static void on_dir_made(void *arg, int status, const struct wire_attr *attr)
         return;
     struct fuse_entry_param entry = request_entry(request_mount(req), attr, valid_ms);
     entry.attr_timeout = 0;
-    fuse_reply_entry(req, &entry);
+    respond_entry(req, &entry);
 }
 
 static struct request *request_in(fuse_req_t req, uint64_t parent, const char *name)
@@ -242,9 +242,9 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
     if (status == 0) {
         struct stat st = request_stat(request_mount(req), attr);
         unsigned valid_ms = is_cached ? client_valid_ms(c, 0, attr->inode) : 0;
-        fuse_reply_attr(req, &st, request_note_shown(req, attr->inode, valid_ms) / 1000.0);
+        respond_attr(req, &st, request_note_shown(req, attr->inode, valid_ms) / 1000.0);
     } else {
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
     }
 }
 
@@ -450,9 +450,9 @@ static void on_link_target(void *arg, int status, struct slice target)
     if (!req)
         return;
     if (status == 0)
-        fuse_reply_buf(req, (const char *)target.data, target.size);
+        respond_data(req, (const char *)target.data, target.size);
     else
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
 }
 
 void ops_readlink(fuse_req_t req, fuse_ino_t inode)
@@ -595,7 +595,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
                 const char *new_name, unsigned flags)
 {
     if (flags & ~(unsigned)RENAME_FLAGS) {
-        fuse_reply_err(req, EINVAL);
+        respond_error(req, EINVAL);
         return;
     }
     struct request *r = request_in(req, new_parent, new_name);

@@ -22,7 +22,7 @@ static void on_statfs(void *arg, int status, const struct client_statfs *s)
     if (!req)
         return;
     if (status != 0) {
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
         return;
     }
     struct statvfs out = {
@@ -36,7 +36,7 @@ static void on_statfs(void *arg, int status, const struct client_statfs *s)
         .f_favail = s->files_free,
         .f_namemax = NAME_LENGTH_MAX,
     };
-    fuse_reply_statfs(req, &out);
+    respond_statfs(req, &out);
 }
 
 static void on_written_for_umount(void *arg, int status)
@@ -71,7 +71,7 @@ static void on_written_out(void *arg, int status)
     fuse_req_t req = request_end(arg);
     (void)status;
     if (req)
-        fuse_reply_ioctl(req, 0, NULL, 0);
+        respond_ioctl(req, NULL, 0);
 }
 
 /* The commands, in this order:
@@ -104,20 +104,20 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
         if (inode == FUSE_ROOT_ID)
             m->on_replace(m->handover, req);
         else /* a container that has only a volume must not pause all others */
-            fuse_reply_err(req, EXDEV);
+            respond_error(req, EXDEV);
         return;
     }
     if (command == SURVIVED_IOCTL && (uintptr_t)argument == m->survived_as) {
-        fuse_reply_ioctl(req, 0, NULL, 0);
+        respond_ioctl(req, NULL, 0);
         return;
     }
     if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0 ||
         !request_has_whole_mount(req, inode)) {
-        fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
+        respond_error(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
         return;
     }
     m->flags = (uintptr_t)argument;
     if (m->on_remount)
         m->on_remount(m->arg);
-    fuse_reply_ioctl(req, 0, NULL, 0);
+    respond_ioctl(req, NULL, 0);
 }

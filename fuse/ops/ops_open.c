@@ -95,7 +95,7 @@ static void answer_open(void *arg)
     if (r->notes_read) /* the kernel does not report reads of cached pages */
         client_note_read(r->m->client, r->opened.attr.inode);
     fuse_req_t req = request_end(r);
-    if (!req || fuse_reply_open(req, &info) != 0)
+    if (!req || respond_open(req, &info) != 0)
         ops_close_file(m, file);
 }
 
@@ -215,7 +215,7 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     if (client_handle_flags(opened->handle) & OPEN_NAMELESS)
         entry.entry_timeout = UINT32_MAX;
     fuse_req_t req = request_end(r);
-    if (!req || fuse_reply_create(req, &entry, &info) != 0)
+    if (!req || respond_create(req, &entry, &info) != 0)
         ops_close_file(m, file);
 }
 
@@ -242,5 +242,5 @@ void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     (void)inode;
     ops_close_file(request_mount(req), open_file_of(req, fi));
-    fuse_reply_err(req, 0);
+    respond_error(req, 0);
 }

@@ -48,9 +48,9 @@ static void on_found(void *arg, int status, uint64_t offset)
         return;
     fuse_req_t req = request_end(arg);
     if (req && status == 0)
-        fuse_reply_lseek(req, (off_t)offset);
+        respond_lseek(req, (off_t)offset);
     else if (req)
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
 }
 
 static void on_seek_size(void *arg, int status)
@@ -75,7 +75,7 @@ void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
                struct fuse_file_info *fi)
 {
     if (offset < 0 || (whence != SEEK_DATA && whence != SEEK_HOLE)) {
-        fuse_reply_err(req, offset < 0 ? ENXIO : EINVAL);
+        respond_error(req, offset < 0 ? ENXIO : EINVAL);
         return;
     }
     struct request *r = request_new(req);

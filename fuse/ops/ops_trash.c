@@ -27,7 +27,7 @@ void ops_mark_writable(fuse_req_t req, fuse_ino_t inode)
             ops_keep_directory(request_mount(req), d);
         }
     }
-    fuse_reply_err(req, 0);
+    respond_error(req, 0);
 }
 
 static void reply(fuse_req_t req, int status, uint16_t code, struct slice body)
@@ -39,7 +39,7 @@ static void reply(fuse_req_t req, int status, uint16_t code, struct slice body)
     out.size = fits ? (uint16_t)body.size : 0;
     if (out.size > 0)
         memcpy(out.body, body.data, out.size);
-    fuse_reply_ioctl(req, 0, &out, HEAD_SIZE + (size_t)out.size);
+    respond_ioctl(req, &out, HEAD_SIZE + (size_t)out.size);
 }
 
 static void on_reply(void *arg, int status, uint16_t code, struct slice body, const char *detail)
@@ -56,7 +56,7 @@ void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, stru
     if (in.size == sizeof ask)
         memcpy(&ask, in.data, sizeof ask);
     if (in.size != sizeof ask || ask.size > sizeof ask.body || (!d && ask.code != MSG_meta_usage)) {
-        fuse_reply_err(req, EINVAL);
+        respond_error(req, EINVAL);
         return;
     }
     if (!client_trash_only_reads(ask.code) && (!d || !d->is_writable)) {

@@ -25,11 +25,11 @@ static const char cluster_name[] = "user.cairn.cluster", replicas_name[] = "user
 static void reply_value(fuse_req_t req, const char *value, size_t length, size_t size)
 {
     if (size == 0)
-        fuse_reply_xattr(req, length);
+        respond_xattr(req, length);
     else if (size < length)
-        fuse_reply_err(req, ERANGE);
+        respond_error(req, ERANGE);
     else
-        fuse_reply_buf(req, value, length);
+        respond_data(req, value, length);
 }
 
 static void reply_layout(struct request *r, int status, const char *text)
@@ -37,7 +37,7 @@ static void reply_layout(struct request *r, int status, const char *text)
     size_t size = r->size;
     fuse_req_t req = request_end(r);
     if (req && status != 0)
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
     else if (req)
         reply_value(req, text, strlen(text), size);
 }
@@ -83,7 +83,7 @@ static void on_names(void *arg, int status, const struct client_xattr *list, uns
     if (req && status == 0)
         reply_names(req, list, count, size);
     else if (req)
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
 }
 
 void ops_listxattr(fuse_req_t req, fuse_ino_t inode, size_t size)
@@ -117,7 +117,7 @@ static void on_values(void *arg, int status, const struct client_xattr *list, un
     if (req && status == 0)
         reply_value(req, (const char *)value.data, value.size, size);
     else if (req)
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
 }
 
 /* False if the inode's `extras` show that it has no attribute of this kind. That saves most
@@ -238,9 +238,9 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
                          slice_of(value, size), convert_flags(flags), request_on_done,
                          request_new(req));
     else if (flags & XATTR_CREATE)
-        fuse_reply_err(req, EEXIST);
+        respond_error(req, EEXIST);
     else if (size != 1 || value[0] < '1' || value[0] > '0' + COPIES_MAX)
-        fuse_reply_err(req, EINVAL);
+        respond_error(req, EINVAL);
     else
         set_replicas(req, inode, (uint8_t)(value[0] - '0'));
 }

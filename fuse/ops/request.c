@@ -50,10 +50,10 @@ static void on_interrupt_timer(void *arg)
     /* An append that has its offset will happen, and only waits for buffer space or an
      * invalidation. So it counts as written. A flush reports later errors. */
     if (r->append.is_placed && !r->syncs) {
-        fuse_reply_write(r->req, r->size);
+        respond_write(r->req, r->size);
     } else {
         r->append.is_unwanted = true;
-        fuse_reply_err(r->req, EINTR);
+        respond_error(r->req, EINTR);
     }
     r->req = NULL;
     /* A close unlocks now, because the next process may get the same owner id. */
@@ -106,7 +106,7 @@ void request_end_status(struct request *r, int status)
 {
     fuse_req_t req = request_end(r);
     if (req)
-        fuse_reply_err(req, err_errno(status));
+        respond_error(req, err_errno(status));
 }
 
 void request_note_refusal(struct request *r)
@@ -123,7 +123,7 @@ static void on_waited(void *arg, uint64_t inode, int status)
     (void)inode;
     if (status == -ERR_CANCELLED && r->req) {
         fuse_req_interrupt_func(r->req, NULL, NULL);
-        fuse_reply_err(r->req, err_errno(r->status ? r->status : status));
+        respond_error(r->req, err_errno(r->status ? r->status : status));
         r->req = NULL;
     }
     r->then(r);

@@ -10,7 +10,14 @@
 
 #include "fuse/kernel/invalidate.h"
 #include "fuse/ops/holder.h"
+#include "fuse/ops/respond.h"
 #include "fuse/ops/state.h"
+
+/* A handler replies through respond.h, because the mount must see each reply. */
+#pragma GCC poison fuse_reply_err fuse_reply_buf fuse_reply_iov fuse_reply_data fuse_reply_readlink
+#pragma GCC poison fuse_reply_entry fuse_reply_attr fuse_reply_create fuse_reply_open
+#pragma GCC poison fuse_reply_write fuse_reply_statfs fuse_reply_xattr fuse_reply_lock
+#pragma GCC poison fuse_reply_lseek fuse_reply_ioctl fuse_req_userdata
 
 enum { REQUEST_INTERRUPT_MS = 2000 };
 
@@ -126,7 +133,7 @@ struct fuse_entry_param request_entry(const struct mount *m, const struct wire_a
 
 static inline struct mount *request_mount(fuse_req_t req)
 {
-    return fuse_req_userdata(req);
+    return respond_claim(req);
 }
 
 /* The caller, as one whom the kernel has checked (docs/reference/keys.md). Where the leader does

@@ -45,7 +45,6 @@ struct mount {
     struct buf *request_block; /* which contains it */
     bool is_block_taken;       /* it has a reference to that */
     bool is_refusing;          /* it is a WRITE that must fail */
-    bool is_answering_in_full; /* libfuse is passing on the pieces of a read that is not short */
     struct lock_filter *lock_filter;
     struct removers *removers;
     struct namer *namer;
@@ -54,22 +53,25 @@ struct mount {
         uint64_t until_ms;
         bool is_nfs_server;
     } last_root; /* a cache for request_mark_nfs_user */
-    bool init_done, ready, ended;
-    unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
-    const char *options_text; /* borrowed */
-    bool live_inodes;         /* st_ino has no prefix of a snapshot */
-    bool shows_subdirectory;  /* programs see only a bind mount of one directory */
-    unsigned sizes_under_way; /* to the kernel: request_tell_size */
-    struct list held_reads;   /* held_reads.c */
-    struct list appends;      /* struct request: request_hide_append */
-    uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
-    struct map handles;       /* the kernel's number -> struct open_file or struct directory */
-    struct map calls;         /* requests without a reply: timing.h */
-    struct trace *trace;      /* NULL unless `cairn trace` runs */
-    struct map names;         /* of directories: moved.h */
-    unsigned renames;         /* under way */
-    uint64_t renamed_ms;      /* when the last one ended */
-    uint64_t looked_up_in;    /* the directory of the last lookup, until it is read again */
+    bool ready, ended;
+    bool has_mounted;             /* and not taken over the connection of a predecessor */
+    unsigned long flags;          /* MS_RDONLY and so on; a remount changes them */
+    const char *options_text;     /* borrowed */
+    bool live_inodes;             /* st_ino has no prefix of a snapshot */
+    bool shows_subdirectory;      /* programs see only a bind mount of one directory */
+    unsigned sizes_under_way;     /* to the kernel: request_tell_size */
+    struct list held_reads;       /* held_reads.c */
+    struct list appends;          /* struct request: request_hide_append */
+    uint32_t *groups;             /* GROUPS_MAX slots: the groups of the last caller examined */
+    struct map handles;           /* the kernel's number -> struct open_file or struct directory */
+    struct map calls;             /* requests without a reply: timing.h */
+    struct map claimed;           /* fuse_req_t -> its entry of `calls`: respond.h */
+    struct timed_call *unclaimed; /* of the request that libfuse is about to pass to a handler */
+    struct trace *trace;          /* NULL unless `cairn trace` runs */
+    struct map names;             /* of directories: moved.h */
+    unsigned renames;             /* under way */
+    uint64_t renamed_ms;          /* when the last one ended */
+    uint64_t looked_up_in;        /* the directory of the last lookup, until it is read again */
     struct estale estale;
     struct replies replies;
     struct list directories; /* struct directory: those that are open */

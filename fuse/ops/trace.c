@@ -168,12 +168,12 @@ void trace_read(fuse_req_t req, uint64_t inode, struct slice in)
     const struct fuse_ctx *who = fuse_req_ctx(req);
     struct trace_ioctl out = {.is_new = false};
     if (!may_trace(req, inode) || in.size < sizeof out.min_us) {
-        fuse_reply_err(req, EPERM);
+        respond_error(req, EPERM);
         return;
     }
     if (m->trace && m->trace->reader != (uint32_t)who->pid) {
         if (caller_process((pid_t)m->trace->reader) != 0) {
-            fuse_reply_err(req, EBUSY);
+            respond_error(req, EBUSY);
             return;
         }
         trace_stop(m);
@@ -189,5 +189,5 @@ void trace_read(fuse_req_t req, uint64_t inode, struct slice in)
     take_records(&m->trace->records, &out);
     out.dropped = m->trace->dropped;
     m->trace->dropped = 0;
-    fuse_reply_ioctl(req, 0, &out, offsetof(struct trace_ioctl, records) + out.size);
+    respond_ioctl(req, &out, offsetof(struct trace_ioctl, records) + out.size);
 }

@@ -6,7 +6,6 @@
  *   - A successor, by exec. It gets the original arguments, and a last one with the numbers of the
  *     inherited descriptors: "--follow=LEDGER HOLDER LIFELINE SERVED".
  *   - A new supervisor, in the same way with "--supervise=". */
-#define _GNU_SOURCE /* F_GET_SEALS */
 #include "fuse/process/inheritance.h"
 
 #include <errno.h>
@@ -85,7 +84,7 @@ void inheritance_clear(const struct inheritance *e)
 }
 
 /* The trial cannot read a ledger that is in use. So it gets one of its own, with the records that
- * lead to the cluster. Returns its descriptor, or -errno. */
+ * lead to the cluster, and with the mount's arguments. Returns its descriptor, or -errno. */
 static int make_trial_ledger(const struct inheritance *e)
 {
     static const unsigned kinds[] = {KEPT_ADDRESSES, KEPT_KEY};
@@ -97,14 +96,29 @@ static int make_trial_ledger(const struct inheritance *e)
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
         if (ledger_find(e->ledger, kinds[i], 0, &record))
             ledger_put(copy, kinds[i], 0, record.head, record.tail);
+    for (int i = 0; i < e->argc; i++)
+        ledger_put(copy, KEPT_PROCESS, (uint64_t)i + 1, slice_of(NULL, 0),
+                   slice_of(e->argv[i], strlen(e->argv[i]) + 1));
     ledger_close(copy);
     return fd;
 }
 
 struct ledger *inheritance_trial_ledger(void)
 {
-    bool is_given = fcntl(STDIN_FILENO, F_GET_SEALS) >= 0; /* only shared memory has seals */
-    return is_given ? ledger_open(STDIN_FILENO, SUCCESSION_FORMAT) : NULL;
+    return ledger_open(STDIN_FILENO, SUCCESSION_FORMAT);
+}
+
+char **inheritance_trial_arguments(struct ledger *ledger, int *ret_count)
+{
+    struct ledger_record record;
+    char **words = NULL;
+    int count = 0;
+    while (ledger_find(ledger, KEPT_PROCESS, (uint64_t)count + 1, &record)) {
+        words = xrealloc(words, ((size_t)count + 1) * sizeof *words);
+        words[count++] = xstrdup((const char *)record.tail.data);
+    }
+    *ret_count = count;
+    return words;
 }
 
 pid_t inheritance_start_trial(const struct inheritance *e)

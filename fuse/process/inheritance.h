@@ -49,8 +49,11 @@ void inheritance_clear(const struct inheritance *e);
 /* Starts the installed program on trial. It exits with 0 if it could be the successor, and else
  * says why in the log. Returns its process id, or -1. */
 pid_t inheritance_start_trial(const struct inheritance *e);
-/* In a trial: the mount's addresses and key, from standard input. NULL if a mount of 0.4.0 asks. */
+/* In a trial: the mount's addresses and key, from standard input; or NULL. */
 struct ledger *inheritance_trial_ledger(void);
+/* The argv that the successor will get, from that ledger. The caller frees the words and the array.
+ * NULL if a mount of release 0.9 asks. */
+char **inheritance_trial_arguments(struct ledger *ledger, int *ret_count);
 /* Becomes the installed program, which gets `served`. Returns only an errno value. */
 int inheritance_exec(const struct inheritance *e, int served);
 /* Starts this very program as a child, to supervise the caller. Returns its process id, or -1. */

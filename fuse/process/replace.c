@@ -1,6 +1,4 @@
-/* The two short-lived processes of a handover. The command `cairn-mount --replace` sends an ioctl
- * to each mount, and prints the results. The mount then starts the installed program as a *trial*,
- * which proves that it can read the ledger and reach the cluster. */
+/* The command `cairn-mount --replace` sends an ioctl to each mount, and prints the results. */
 #define _GNU_SOURCE /* statx */
 #include "fuse/process/replace.h"
 
@@ -13,15 +11,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/api/succession.h"
 #include "common/base/dir.h"
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
-#include "fuse/process/inheritance.h"
 
 #include "common/base/banned.h"
-
-/* ---- the command ---- */
 
 static const char *reason_of(int error)
 {
@@ -153,59 +147,4 @@ bool replace_has_happened(const char *path, uint32_t digest)
                ioctl(fd, SURVIVED_IOCTL, (unsigned long)digest) == 0;
     close(fd);
     return has;
-}
-
-/* ---- the trial ---- */
-
-struct trial {
-    struct loop *loop;
-    uint64_t origin;
-    int exit_status;
-};
-
-static int fail_trial(const char *why)
-{
-    fprintf(stderr, "cairn-mount: the installed program cannot take over: %s\n", why);
-    return 1;
-}
-
-static void end_trial(void *arg)
-{
-    loop_stop(((struct trial *)arg)->loop);
-}
-
-static void on_closed(void *arg, int status)
-{
-    (void)status;
-    end_trial(arg);
-}
-
-static void on_connected(void *arg, int status, struct client *client, const char *why)
-{
-    struct trial *t = arg;
-    if (status != 0) {
-        t->exit_status = fail_trial(why);
-        loop_post(t->loop, end_trial, t);
-        return;
-    }
-    if (client_origin(client) != t->origin)
-        t->exit_status = fail_trial("the key now belongs to another cluster or client");
-    client_close(client, on_closed, t);
-}
-
-/* The trial connects with the key and the addresses that the successor will have. */
-int replace_trial(const char *format, const char *origin, const char *cluster)
-{
-    if (strtoul(format, NULL, 10) != SUCCESSION_FORMAT)
-        return fail_trial("the two releases are not compatible; unmount and mount again");
-    struct trial t = {.loop = loop_create(), .origin = strtoull(origin, NULL, 10)};
-    struct ledger *ledger = inheritance_trial_ledger();
-    client_create(t.loop,
-                  &(struct client_options){.cluster = cluster, .ledger = ledger, .no_cache = true},
-                  on_connected, &t);
-    loop_run(t.loop);
-    loop_destroy(t.loop);
-    if (ledger)
-        ledger_close(ledger);
-    return t.exit_status;
 }

@@ -1,5 +1,4 @@
-/* cairn-mount --replace, and the trial that a mount runs for it. None of this runs in the mount's
- * process. The functions block; the first two print, and return an exit status. */
+/* cairn-mount --replace. None of this runs in the mount's process, and the functions block. */
 #ifndef CAIRN_FUSE_PROCESS_REPLACE_H
 #define CAIRN_FUSE_PROCESS_REPLACE_H
 
@@ -11,10 +10,9 @@
 /* Succeeds if the process follows a crash, and the argument is its options_digest. */
 #define SURVIVED_IOCTL _IO(0xca, 4)
 
-/* Replaces the process of the mount at `path`. NULL = of each mount of this user. */
+/* Replaces the process of the mount at `path`. NULL = of each mount of this user. Prints the
+ * results, and returns an exit status. */
 int replace_mounts(const char *path);
-/* The words behind INHERITANCE_TRIAL. */
-int replace_trial(const char *format, const char *origin, const char *cluster);
 
 /* True if a mount with these options is at `path`, and has outlived a crash. A service that mounts
  * again after a kill has then got what it wants. */

@@ -23,7 +23,8 @@ struct supervisor_options {
 void supervisor_begin(const struct inheritance *inheritance);
 /* Forks, and returns in the child only: once at the start, and again whenever a child ends and
  * leaves the anchor full. The calling process stays as the supervisor. It exits when the anchor is
- * empty, or its children keep failing. True: the last child has failed to start. */
+ * empty, or its children keep failing. True: the last child has failed to start, or several have
+ * crashed at once. */
 bool supervisor_run(const struct inheritance *inheritance,
                     const struct supervisor_options *options);
 

@@ -136,33 +136,34 @@ static void directories(void)
     CU_ASSERT_FALSE(directory_find(&d, 5, 1, &index));
 }
 
-/* INIT's answer gets the flags libfuse forgets, only where the kernel offers them. */
-static void init_is_patched(void)
+/* The reply to INIT has the wanted flags that the kernel offers, and no others. */
+static void init_is_answered(void)
 {
     struct {
         struct fuse_in_header header;
         struct fuse_init_in in;
     } request = {.header = {.opcode = FUSE_INIT},
-                 .in = {.flags = FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT, .flags2 = 0xffff}};
-    struct fuse_out_header header = {.error = 0};
-    struct fuse_init_out out = {.flags = FUSE_ASYNC_READ};
-    struct iovec iov[2] = {{&header, sizeof header}, {&out, sizeof out}};
+                 .in = {.flags = FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT | FUSE_AUTO_INVAL_DATA |
+                                 FUSE_WRITEBACK_CACHE,
+                        .flags2 = 0xffff}};
+    struct fuse_init_out out;
     struct kernel_traits traits = {.has_long_setxattr = true};
-    CU_ASSERT_TRUE(protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &traits));
-    CU_ASSERT_EQUAL(out.flags, FUSE_ASYNC_READ | FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT);
+    CU_ASSERT_TRUE(protocol_accept_init((const uint8_t *)&request, sizeof request, &out, &traits));
+    CU_ASSERT_EQUAL(out.flags, FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT);
     CU_ASSERT_EQUAL(out.flags2, 1 << 4 | 1 << 12); /* DIRECT_IO_ALLOW_MMAP, HAS_SYNCFS */
     CU_ASSERT_TRUE(traits.maps_direct_files);
-    out = (struct fuse_init_out){0};
     request.in.flags = FUSE_PARALLEL_DIROPS; /* before Linux 5.17, INIT ends behind these */
-    CU_ASSERT_TRUE(protocol_patch_init((const uint8_t *)&request, sizeof request.header + 16, iov,
-                                       2, &traits));
+    CU_ASSERT_TRUE(
+        protocol_accept_init((const uint8_t *)&request, sizeof request.header + 16, &out, &traits));
     CU_ASSERT(out.flags == FUSE_PARALLEL_DIROPS && out.flags2 == 0 && !traits.maps_direct_files);
     request.header.opcode = FUSE_SYNCFS;
     CU_ASSERT_FALSE(traits.has_long_setxattr);
     CU_ASSERT_EQUAL(protocol_translate((uint8_t *)&request, sizeof request, false), sizeof request);
     CU_ASSERT_EQUAL(request.header.opcode, FUSE_ACCESS);
-    CU_ASSERT_FALSE(
-        protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &traits));
+    CU_ASSERT_TRUE(protocol_is_known((const uint8_t *)&request));
+    CU_ASSERT_FALSE(protocol_accept_init((const uint8_t *)&request, sizeof request, &out, &traits));
+    request.header.opcode = 53; /* COPY_FILE_RANGE_64 */
+    CU_ASSERT_FALSE(protocol_is_known((const uint8_t *)&request));
     struct {
         struct fuse_in_header header;
         struct fuse_write_in in;
@@ -283,7 +284,7 @@ static void user_mounts_go_unread(void)
     T(mount_points)           \
     T(conversions)            \
     T(directories)            \
-    T(init_is_patched)        \
+    T(init_is_answered)       \
     T(taken_replies)          \
     T(slow_replies)           \
     T(sleeper_has_not_taken)  \
