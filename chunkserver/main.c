@@ -118,7 +118,6 @@ static void restart_process(void)
 static int serve(struct program *p)
 {
     p->loop = loop_create();
-    (void)signal(SIGPIPE, SIG_IGN);
     (void)descriptors_raise();
     own_argv = p->argv;
     if (readlink("/proc/self/exe", own_path, sizeof own_path - 1) < 0)

@@ -549,7 +549,6 @@ int main(int argc, char **argv)
         conf_release(option_table, OPTION_COUNT, &m.options);
         return code;
     }
-    (void)signal(SIGPIPE, SIG_IGN);
     map_init(&m.target_reports, random_u64());
     map_init(&m.visits.by_client, random_u64());
     map_init(&m.unflushed.cutting, 0); /* its keys are inode numbers */

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -21,8 +22,17 @@ static int sink = STDERR_FILENO;
 static enum log_level threshold = LOG_INFO;
 static const char *const level_names[] = {"error", "warn", "info", "debug"};
 
+static void on_broken_pipe(int number)
+{
+    (void)number;
+}
+
 int log_open(const char *file, enum log_level level)
 {
+    /* The reader of the log may go away, as journald does when it is stopped. Unlike SIG_IGN, a
+     * handler does not pass to the programs that this one runs. */
+    const struct sigaction survive = {.sa_handler = on_broken_pipe, .sa_flags = SA_RESTART};
+    (void)sigaction(SIGPIPE, &survive, nullptr);
     threshold = level;
     if (!file)
         return 0;

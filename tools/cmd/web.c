@@ -58,7 +58,6 @@ static int serve(const char *cluster, const struct client_cluster *named,
     int fd;
     if (sock_listen(address, &fd, &why) != 0)
         die(EXIT_ERROR, "%s\n  try another address: --listen HOST:PORT", why.text);
-    (void)signal(SIGPIPE, SIG_IGN);
     (void)log_open(NULL, LOG_INFO);
     log_info("web.listening", "address=%s hint=\"for the token: cairn web --print-url\"",
              address_text);
