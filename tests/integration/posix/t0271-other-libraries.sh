@@ -7,7 +7,8 @@ begin t0271-other-libraries
 cluster_up --meta 1 --chunk 1 --replicas 1
 at=$work/second log=$work/second.log program=$work/cairn-mount real=$build/fuse/cairn-mount
 mkdir "$at"
-trap 'umount -l "$at" 2> /dev/null; finish' EXIT
+leave() { local code=$?; umount -l "$at" 2> /dev/null; return $code; }
+trap 'leave; finish' EXIT
 ulimit -c 0
 echo kept > "$M/file"
 

@@ -7,7 +7,8 @@ begin t0272-closed-log
 cluster_up --meta 1 --chunk 1 --replicas 1
 at=$work/second program=$build/fuse/cairn-mount
 mkdir "$at" && mkfifo "$work/log"
-trap 'umount -l "$at" 2> /dev/null; finish' EXIT
+leave() { local code=$?; umount -l "$at" 2> /dev/null; return $code; }
+trap 'leave; finish' EXIT
 echo kept > "$M/file"
 server() { pgrep -of "^$program $D $at "; }
 serves() { echo "$1" > "$at/$1" && timeout 20 grep -x "$1" "$M/$1"; } # WORD
