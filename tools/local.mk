@@ -30,6 +30,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/du.c \
     %D%/cmd/dump.c \
     %D%/cmd/file.c \
+    %D%/cmd/flush.c \
     %D%/cmd/fsck.c \
     %D%/cmd/gateway.c \
     %D%/cmd/job.c \

@@ -255,7 +255,8 @@ static const struct command alert_group = {
 /* clang-format off */
 static const struct command *const commands[] = {
     COMMAND_HEADING("Set up"),
-    &cluster_group, &command_token, &command_join, &command_mount, &command_umount, &dev_group,
+    &cluster_group, &command_token, &command_join, &command_mount, &command_flush, &command_umount,
+    &dev_group,
     COMMAND_HEADING("Monitor and diagnose"),
     &command_status, &command_health, &alert_group, &command_web, &command_top, &command_trace,
     &command_audit, &command_bench, &command_support_bundle,

@@ -2,7 +2,11 @@
 #include "fuse/process/unmount.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -48,4 +52,26 @@ static bool is_unanswered(const char *path)
 bool unmount_is_dead(const char *path)
 {
     return is_unanswered(path) && dir_has_cairn(path) && is_unanswered(path);
+}
+
+int unmount_prepare(const char *path)
+{
+    /* By this name, the mount of a subdirectory knows that it must sync all (ops_dir.c). */
+    (void)prctl(PR_SET_NAME, "cairn");
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    /* Any other error comes from a mount that may hold data. */
+    if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED || errno == EACCES)) {
+        fprintf(stderr,
+                "umount.fuse.cairn: cannot wait for the last changes in %s: the mount is dead, or "
+                "another user's\n",
+                path);
+        return 0;
+    }
+    if (fd >= 0 && fsync(fd) == 0)
+        return 0;
+    fprintf(stderr,
+            "umount.fuse.cairn: the last changes in %s are lost, or not written yet: %s\n"
+            "  it stays mounted: check its log and the files, then try again, or: umount -l\n",
+            path, strerror(errno));
+    return 1;
 }

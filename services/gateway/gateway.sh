@@ -335,7 +335,7 @@ prepare_home() {
     done
     if flock -n 9 9< "$home/lock"; then
         arping -q -D -c 2 -I "$device" "$ip" || fail "another machine is already using $ip" "choose an unused address"
-        write_shared settings <<< "$arguments" && mkdir -p "$mount/shared" && sync "$mount" || fail "cannot write to $mount" "see: cairn health"
+        write_shared settings <<< "$arguments" && mkdir -p "$mount/shared" && cairn flush "$mount" || fail "cannot write to $mount" "see: cairn health"
     elif said=$(read_shared settings); [ "$said" != "$arguments" ]; then
         fail "a gateway is already serving this directory with other settings" "to add a standby, run: sudo cairn-gateway setup $said" \
             "to change the settings, first run on each gateway: sudo systemctl stop cairn-gateway"
@@ -368,7 +368,7 @@ remount_synchronously() {
 install_config() {
     local first="# Written by cairn-gateway setup for $2. If you edit this file, keep this line, and copy the file to all gateways."
     [ "$(head -n 1 "$1" 2> /dev/null)" != "$first" ] || return 0
-    mkdir -p "${1%/*}" && { echo "$first" && cat; } > "$1.new" && mv -v --backup=numbered "$1.new" "$1" | sed "s|.* -> |Wrote |" && sync "$1" ||
+    mkdir -p "${1%/*}" && { echo "$first" && cat; } > "$1.new" && mv -v --backup=numbered "$1.new" "$1" | sed "s|.* -> |Wrote |" && cairn flush "$1" ||
         fail "cannot write $1" "check the free space of this host"
 }
 secrets_file() { echo "$(testparm -s --parameter-name='private dir' 2> /dev/null)/secrets.tdb"; }
@@ -423,7 +423,7 @@ setup() {
     # Wants, unlike Requires, tries the mount again at each restart: the cluster may boot later than this host.
     mkdir -p "${drop_in%/*}" && printf '[Unit]\nWants=%s\nAfter=%s\n' "$mount_unit" "$mount_unit" > $drop_in &&
         printf '# Written by cairn-gateway setup.\naddress=%s\nmount=%s\nsmb=%s\nnfs=%s\n' "$address" "$mount" "$smb" "$nfs" > $conf &&
-        sync $drop_in $conf && systemctl daemon-reload && systemctl --quiet enable --now cairn-gateway ||
+        cairn flush $drop_in $conf && systemctl daemon-reload && systemctl --quiet enable --now cairn-gateway ||
         fail "cannot start cairn-gateway.service" "see: systemctl status cairn-gateway"
     end=$(($(uptime_s) + start_s))
     until grep -qsE 'serving|standby' $runtime/state || (($(uptime_s) > end)); do sleep 0.2; done

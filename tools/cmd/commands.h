@@ -39,7 +39,7 @@ extern const struct command command_offsite_done, command_offsite_off;
 extern const struct command command_protection;
 extern const struct command command_mirror_follow, command_mirror_status, command_mirror_run,
     command_mirror_verify, command_mirror_switchover, command_mirror_failover, command_mirror_end;
-extern const struct command command_mount, command_umount;
+extern const struct command command_mount, command_flush, command_umount;
 extern const struct command command_quota_set, command_quota_rm, command_quota_ls;
 extern const struct command command_rm;
 extern const struct command command_storage_set, command_storage_get, command_storage_ls,

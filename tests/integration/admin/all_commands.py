@@ -32,7 +32,7 @@ WORDS = {
     'trash purge': 'cairn:/', 'trash restore': 'cairn:/d/old',
 }
 # These act on this machine, and not with the key of a cluster; or they are services, which wait for their key.
-LOCAL = re.compile(r'dev .*|alert (set|test|ls|run)|cluster init|join|u?mount|trace|disk (add|replace)|meta recover|support-bundle'
+LOCAL = re.compile(r'dev .*|alert (set|test|ls|run)|cluster init|join|u?mount|flush|trace|disk (add|replace)|meta recover|support-bundle'
                    r'|token|mirror run|web')
 # What lists has one of these names. The exception prints a single value.
 LISTING = re.compile(r'(\S+ )?(ls|status|show|get|diff|stat|du|locate|health|audit|top)')

@@ -6,7 +6,9 @@ begin t0061-unmount
 cluster_up --meta 1 --chunk 1 --replicas 1
 job=$work/job
 mkdir "$job" "$work/sbin" "$work/results"
-cp "$top/fuse/umount.fuse.cairn" "$work/sbin"
+cp "$top"/fuse/{mount.cairn,umount.fuse.cairn} "$build/fuse/cairn-mount" "$work/sbin"
+# On a mount, the sync of uutils does no more than this one.
+ln -s /bin/true "$work/sbin/sync" && PATH=$work/sbin:$PATH
 for n in 1 2 3; do head -c 50000 /dev/urandom > "$work/results/$n"; done
 chunkserver=$(cut -d' ' -f1 "$D/c1/pid") metaserver=$(cut -d' ' -f1 "$D/m1/pid")
 trap 'finish_code=$?; kill -CONT "$chunkserver" "$metaserver"; umount -l "$job" 2> /dev/null; (exit $finish_code); finish' EXIT
@@ -24,7 +26,7 @@ closes_early() {
 copy() {
     "$cairn" mount "$D" "$job" 2> /dev/null && mount_pid=$(pgrep -f "^cairn-mount .*$job\$") && tries=0 && wait_for 30 closes_early "$1"
 }
-waits_or_has_ended() { [ ! -e "/proc/$1" ] || grep -qs 'request_wait_answer\|fuse' $(pgrep -f 'umount|^sync ' | sed 's|.*|/proc/&/wchan|') /dev/null; }
+waits_or_has_ended() { [ ! -e "/proc/$1" ] || grep -qs 'request_wait_answer\|fuse' $(pgrep -f 'unmount|umount|cairn flush' | sed 's|.*|/proc/&/wchan|') /dev/null; }
 ends_with_all() {
     local name=$1; shift
     copy "$name" || return 1
@@ -35,6 +37,9 @@ ends_with_all() {
     ! mountpoint -q "$job" && diff -r "$work/results" "$M/$name.$tries"
 }
 check "cairn umount waits" ends_with_all tool "$cairn" umount "$job"
+flush_and_detach() { "$cairn" flush "$job" && "$cairn" umount --force "$job"; }
+check "cairn flush waits" ends_with_all flush flush_and_detach
+refuse "it names a path that is missing" 3 "cannot flush $work/none" "$cairn" flush "$work/none" "$work/results/1"
 check "umount of a full path waits" ends_with_all full umount "$job"
 check "umount of another path waits in the helper" ends_with_all helper packaged umount job
 
@@ -55,10 +60,10 @@ syncs_subdirectory() { # COMMAND...
     local status=$?
     kill -CONT "$chunkserver" && wait_for 30 "$@" "$job" && return $status
 }
-cp "$top/fuse/mount.cairn" "$build/fuse/cairn-mount" "$work/sbin"
 refuse "a mount for another namespace is not made in this one" 1 "nsenter" "$work/sbin/mount.cairn" "$D" "$job" -N /proc/1/ns/mnt
 check "the helper waits for the disks in the mount of a subdirectory" syncs_subdirectory "$work/sbin/umount.fuse.cairn"
 check "and so does cairn umount" syncs_subdirectory "$cairn" umount
+check "and cairn flush" syncs_subdirectory flush_and_detach
 
 # D61: without a leader even the root cannot be opened. That does not mean that the mount is dead.
 cannot_open() { ! (exec < "$job") 2> /dev/null; }
