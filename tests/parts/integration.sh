@@ -6,7 +6,7 @@ quick="t0001 t0004 t0034"
 # take turns.
 full="t0094 t0200 t0005 t0035 t0040 t0031 t0049 t0202"
 # Other systems, compilers and programs: only `ports` runs these.
-ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0212 t0220 t0221 t0222 t0223 t0225"
+ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0212 t0220 t0221 t0222 t0223 t0225 t0273"
 # Only `soak` runs these, or a check that names them.
 long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan, except for those of packages.
@@ -103,6 +103,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
     t0093-*) # it clones the commit, and not the files
         queue=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
     t014[1-5]-*) queue=installs needs="build/release build/tree" limit=6000 ;;
+    t0273-*) queue=installs needs=build/release limit=6000 isolate=(unshare --mount --propagation slave) ;;
     t0146-* | t0204-* | t022[0-35]-*) limit=1800 ;;
     t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
     t0236-*) needs+=" build/linux-6.1" settings+=("CAIRN_KERNEL=$out/linux-6.1") ;;
