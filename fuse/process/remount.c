@@ -4,7 +4,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/xattr.h>
 #include <unistd.h>
+
+#include "common/base/dir.h"
+#include "fuse/process/options.h"
 
 #include "common/base/banned.h"
 
@@ -15,7 +19,7 @@ int remount_in_kernel(const char *path, unsigned long flags)
     return mount(NULL, path, NULL, MS_REMOUNT | flags | atime, NULL) == 0 ? 0 : errno;
 }
 
-int remount(const char *path, unsigned long flags, struct err_text *why)
+static int change_flags(const char *path, unsigned long flags, struct err_text *why)
 {
     int error = remount_in_kernel(path, flags);
     if (error != 0)
@@ -32,4 +36,24 @@ int remount(const char *path, unsigned long flags, struct err_text *why)
                      ERR_IO, why,
                      "%s was remounted, but recent changes may be lost: %s; see the mount's log",
                      path, strerror(error));
+}
+
+/* A mount that does not tell its options is taken to have the defaults. */
+int remount(const char *path, int argc, char **argv, struct err_text *why)
+{
+    char present[OPTIONS_FLAGS_SIZE] = "";
+    unsigned long flags;
+    if (!dir_has_cairn(path))
+        return err_set(ERR_CONFIG, why, "cannot remount %s: Cairn is not mounted there", path);
+    int error = getxattr(path, OPTIONS_XATTR, present, sizeof present - 1) < 0 ? errno : 0;
+    int status = options_check_remount(argc, argv, present, &flags, why);
+    if (status != 0 && error == ENODATA)
+        return err_set(ERR_CONFIG, why,
+                       "cannot check these options, because the mount runs an older release; "
+                       "nothing was changed\n"
+                       "  first run: cairn-mount --replace");
+    if (status != 0 && error != 0)
+        return err_set(ERR_IO, why, "cannot read the options of %.120s: %s; nothing was changed",
+                       path, strerror(error));
+    return status != 0 ? status : change_flags(path, flags, why);
 }

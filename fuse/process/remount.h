@@ -21,10 +21,10 @@
  * name in "user.", the kernel would first check the directory's mode, which needs the cluster. */
 #define OPTIONS_XATTR "system.cairn.options"
 
-/* Gives the mount of Cairn at `path` these MS_ flags. One that becomes read-only has sent all its
- * changes when this returns. -ERR_CONFIG with the reason: not root, or a file is open for
- * writing. -ERR_IO: it has the flags, but changes were lost. */
-int remount(const char *path, unsigned long flags, struct err_text *why);
+/* Gives the mount of Cairn at `path` the flags in these arguments of cairn-mount. One that becomes
+ * read-only has sent all its changes when this returns. An error says why: an option cannot change,
+ * the caller is not root, a file is open for writing, or changes were lost. */
+int remount(const char *path, int argc, char **argv, struct err_text *why);
 /* The kernel's part alone. Sends no request to the mount, so its own loop may call it. 0 or an
  * errno value. */
 int remount_in_kernel(const char *path, unsigned long flags);
