@@ -14,7 +14,7 @@
 #include "fuse/kernel/barrier.h"
 
 enum {
-    PROTOCOL_MINOR = 38, /* of the version that the mount speaks, with any libfuse */
+    PROTOCOL_MINOR = 31, /* of the version that the mount speaks, with any libfuse */
     MOUNT_WRITE_MAX = 1 << 20,
     /* Requests are read so far behind the start of a block that the data of a WRITE, behind its 80
      * bytes of headers, begins on a page. */
