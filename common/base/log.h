@@ -8,8 +8,7 @@
 enum log_level { LOG_ERROR, LOG_WARN, LOG_INFO, LOG_DEBUG };
 
 /* `file` NULL means standard error. Returns a negated err. Call once, before threads start.
- * From then on, a write to a pipe or socket without a reader fails, and does not end the process.
- */
+ * From then on, SIGPIPE does not end the process: the write fails instead. */
 int log_open(const char *file, enum log_level level);
 int log_level_parse(const char *text, enum log_level *ret_level);
 
