@@ -44,6 +44,7 @@ include metaserver/mover/local.mk
 include metaserver/jobs/local.mk
 include metaserver/background/local.mk
 include metaserver/chunkservers/local.mk
+include metaserver/migrate/local.mk
 include metaserver/backup/local.mk
 include metaserver/access/local.mk
 include metaserver/members/local.mk

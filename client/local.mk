@@ -29,6 +29,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/core/load.c %D%/core/load.h \
     %D%/core/loss_bits.c %D%/core/loss_bits.h \
     %D%/core/meta_call.c %D%/core/meta_call.h \
+    %D%/core/previous_release.h \
     %D%/core/meta_op.c %D%/core/meta_op.h \
     %D%/core/queue.c %D%/core/queue.h \
     %D%/core/state.c %D%/core/state.h \

@@ -4,7 +4,8 @@
  * `force_new_cluster` it turns a surviving directory into a cluster of one; both then exit.
  * Otherwise it serves: it opens the directory, creates the services, listens, and starts the Raft
  * driver. With a new directory, the bootstrap first decides whether to found a cluster or to join
- * one, and m->driver is NULL until then.
+ * one, and m->driver is NULL until then. With an outdated directory, it first waits for a
+ * migration.
  *
  * This file also has the driver's callbacks for checkpoints and failed disks. server.c follows the
  * changes of the Raft role, and requests.c dispatches the requests.
@@ -35,6 +36,8 @@
 #include "metaserver/background/schedule.h"
 #include "metaserver/background/time_jumps.h"
 #include "metaserver/backup/backup.h"
+#include "metaserver/backup/exchange.h"
+#include "metaserver/backup/migration.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/cluster/tolerances.h"
 #include "metaserver/daemon.h"
@@ -46,6 +49,7 @@
 #include "metaserver/node/clocks.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/node/metaserver.h"
+#include "metaserver/node/outdated.h"
 #include "metaserver/node/start.h"
 #include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/sessions.h"
@@ -242,6 +246,7 @@ static void on_peer(void *arg, struct rpc_peer *peer, bool is_up, const char *wh
 static int start_driver(struct metaserver *m, struct err_text *why)
 {
     struct raft_options raft = raft_options_of(&m->options);
+    outdated_drop_entries(m);
     struct raft_driver_options options = {
         .loop = m->loop,
         .self = (uint32_t)m->options.id,
@@ -336,13 +341,35 @@ static void on_decided(struct metaserver *m)
     }
 }
 
-static int start(struct metaserver *m, struct err_text *why)
+static int recover(struct metaserver *m, struct err_text *why)
 {
-    int status = m->options.force_new_cluster ? meta_may_recover(m, why) : 0;
+    int status = exchange_resume(m->options.data, why);
+    if (status == 0)
+        status = meta_may_recover(m, why);
     if (status == 0)
         status = meta_open(m, why);
-    if (status == 0 && m->options.force_new_cluster)
-        return meta_force_new_cluster(m, why);
+    return status == 0 || m->is_outdated ? meta_force_new_cluster(m, why) : status;
+}
+
+/* -ERR_CANCELLED: the process was asked to stop while it waited for a migration. */
+static int open_directory(struct metaserver *m, struct service *service, struct err_text *why)
+{
+    for (;;) {
+        int status = exchange_resume(m->options.data, why);
+        if (status == 0)
+            status = meta_open(m, why);
+        if (!m->is_outdated)
+            return status;
+        status = migration_await(m, service, why);
+        meta_close(m, false);
+        if (status != 0)
+            return status;
+    }
+}
+
+static int start(struct metaserver *m, struct service *service, struct err_text *why)
+{
+    int status = open_directory(m, service, why);
     if (status != 0)
         return status;
     if (m->fs && fs_sessions_end(m->fs) > 1) /* a session may have been lost just before */
@@ -562,12 +589,14 @@ int main(int argc, char **argv)
     loop_timer_init(&m.stop_timer, m.loop, on_stop_timer, &m);
     if (m.options.restore[0]) {
         code = meta_restore(&m, &why) == 0 ? 0 : complain(why.text);
-    } else if ((status = start(&m, &why)) != 0) {
-        code = complain(why.text);
+    } else if (m.options.force_new_cluster) {
+        code = recover(&m, &why) == 0 ? 0 : complain(why.text);
+        stop(&m, false);
+    } else if ((status = start(&m, &service, &why)) != 0) {
+        code = status == -ERR_CANCELLED ? 0 : complain(why.text);
         if (status == -ERR_NO_SPACE && meta_has_restarted())
             meta_restart_for_space();
-        stop(&m, false);
-    } else if (m.options.force_new_cluster) {
+        service_stop(&service);
         stop(&m, false);
     } else {
         m.ticked_ms = loop_now_ms(); /* a stall may come before the first tick */

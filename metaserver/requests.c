@@ -173,6 +173,12 @@ static void on_stop(struct metaserver *m, struct rpc_request *take_request)
     loop_stop(m->loop);
 }
 
+/* The request is repeated, and migration_wait.c has done the work. */
+static void on_migrate(struct metaserver *, struct rpc_request *take_request)
+{
+    rpc_answer(take_request, MESSAGE(done_r));
+}
+
 /* ---- the table ---- */
 
 struct request_row {

@@ -18,7 +18,7 @@ remove_snapshots() {
     local list line path code=0
     # The list below shortens long paths.
     [ ! -e exports.list ] || xargs -0 -I{} cairn snapshot remove --yes cairn:/{} "$name" < exports.list 2> /dev/null || true
-    list=$(cairn snapshot ls) || { [ $? = 7 ]; return; } # 7: the upgrade is not finished, so there are none
+    list=$(cairn snapshot ls) || return
     while IFS= read -r line; do
         case $line in
         /*) # a heading: the path, and up to three remarks

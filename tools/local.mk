@@ -63,6 +63,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/trace.c \
     %D%/cmd/trash.c \
     %D%/cmd/upgrade.c \
+    %D%/cmd/upgrade_migrate.c %D%/cmd/upgrade_migrate.h \
     %D%/cmd/web.c \
     %D%/copy/ends.c %D%/copy/ends.h \
     %D%/copy/interrupt.c %D%/copy/interrupt.h \

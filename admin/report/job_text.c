@@ -128,14 +128,13 @@ static const struct {
     [JOB_NO_REPLY] = {"no_reply", "their servers are not ready yet",
                       "they continue automatically; if not, see: cairn health"},
     [JOB_HELD] = {"held", "deletes are held after a restore", "for advice, run: cairn health"},
-    [JOB_UPGRADE] = {"upgrade", "the upgrade is not finished", "see: cairn upgrade"},
     [JOB_UNHEARD] = {"unheard", "a disk has been down since the metaservers were started",
                      "start, drain or remove the disks that are down; see: cairn disk ls"},
 };
 
 static unsigned reason_index(uint8_t reason)
 {
-    return reason < JOB_REASONS_END ? reason : 0;
+    return reason < JOB_REASONS_END && reason != JOB_UPGRADE ? reason : 0;
 }
 
 /* A reason that passes by itself is shown as "waiting", and one that needs the operator as

@@ -19,8 +19,8 @@ struct owner_names {
     bool is_for_own_mount; /* the owners are users of this host, also those in an export */
 };
 
-/* Fetches the first `count_max` names, or a few more. An older release has none. Release the names
- * also after an error. The errors of admin_ask. */
+/* Fetches the first `count_max` names, or a few more. Release the names also after an error. The
+ * errors of admin_ask. */
 int owner_names_fetch(struct blocking_client *b, size_t count_max, struct owner_names *names,
                       struct err_text *why);
 void owner_names_release(struct owner_names *names);

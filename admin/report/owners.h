@@ -27,7 +27,7 @@ struct owner_list {
 };
 
 /* Fetches the first `count_max` owners, or a few more. Release the list also after an error. The
- * errors of admin_ask; -ERR_REFUSED for a cluster of an older release. */
+ * errors of admin_ask. */
 int owners_fetch(struct blocking_client *b, size_t count_max, struct owner_list *list,
                  struct err_text *why);
 void owners_release(struct owner_list *list);

@@ -282,6 +282,14 @@ int members_fetch_at(const struct client_cluster *named, struct members *ret_mem
     return best;
 }
 
+unsigned members_count_outdated(const struct members *m)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < m->count; i++)
+        count += member_is_outdated(&m->items[i]);
+    return count;
+}
+
 void members_release(struct members *m)
 {
     for (unsigned i = 0; i < m->count; i++)

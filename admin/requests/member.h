@@ -63,6 +63,11 @@ int member_fetch_piece(const struct member *one, const struct msg_snapshot_fetch
                        unsigned deadline_ms, struct bytes *piece, uint64_t *ret_file_size,
                        struct err_text *why);
 
+static inline bool member_is_outdated(const struct member *one)
+{
+    return one->status == 0 && one->said.role == MEMBER_OUTDATED;
+}
+
 struct members {
     struct key key;
     unsigned count;
@@ -77,6 +82,8 @@ int members_fetch(const char *cluster, struct members *ret_members, struct err_t
 /* The same for addresses and a key that are in no file yet. */
 int members_fetch_at(const struct client_cluster *named, struct members *ret_members,
                      struct err_text *why);
+/* How many of them await a migration of their metadata. */
+unsigned members_count_outdated(const struct members *m);
 void members_release(struct members *m);
 /* "m2" or "2"; NULL when there is none of this number. */
 const struct member *members_find(const struct members *m, const char *name);

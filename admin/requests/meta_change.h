@@ -26,7 +26,7 @@ int meta_promote_all(const char *cluster, unsigned wait_s);
 int meta_add(const char *cluster, uint32_t node, const char *address, unsigned wait_s,
              enum meta_keeper keeper);
 /* Removes a member, and waits until the leader no longer lists it. The leader refuses if fewer than
- * `voters_min` would then vote; release 0.6 ignores that. */
+ * `voters_min` would then vote. */
 int meta_remove(const char *cluster, uint32_t node, unsigned voters_min, unsigned wait_s,
                 enum meta_keeper keeper);
 

@@ -167,8 +167,7 @@ bool chain_copy_is_vouched(const struct chain_copy *theirs, const struct chain_c
  * unless the chunk was deleted, or written in its last minute. Any thread. */
 bool chain_copy_is_lacking(const struct chain_copy *theirs, const struct chain_copy *ours);
 
-/* What a resync lists in place of the CRC of a written block. A source of 0.6.0 skips blocks with
- * equal CRCs, but never one with this value. */
+/* What a resync lists in place of the CRC of a written block. */
 #define CHAIN_CRC_WRITTEN UINT32_C(0xfffffffe)
 
 enum { CHAIN_COMPARE_BLOCKS_MAX = 64 }; /* the bits of chain_done.equal_blocks */
@@ -200,7 +199,6 @@ struct chain_done {
     const uint32_t *crcs;
     uint32_t crc_count;
     uint64_t equal_blocks; /* RESYNC_COMPARE: bit i stands for block i of the range */
-    bool has_hashes;       /* RESYNC_CRCS: the peer can take part in RESYNC_COMPARE */
     bool is_taken;         /* STORE_LOAD: it is absent, and a chunk of another table has its id */
     bool is_strained;      /* RESYNC_COPY, COMPARE, FLUSH: chain_is_strained of the receiver */
 };

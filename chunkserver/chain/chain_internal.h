@@ -487,7 +487,7 @@ struct chunk_copy {
     struct list pace_node;   /* in chain.pace.waiting */
     bool granted;            /* pace.c allows it one run, or the lock */
     bool healed;             /* the peers were asked for this chunk's bad blocks */
-    bool own_known, peer_known, peer_has_hashes;
+    bool own_known, peer_known;
     uint32_t *own_crcs, *peer_crcs;
     uint32_t own_count, peer_count;
     struct chunk_version peer_version; /* as it came with its CRCs */

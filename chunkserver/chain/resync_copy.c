@@ -362,7 +362,6 @@ static void store_crc_list(struct chunk_copy *copy, bool own, const struct chain
         copy->peer_crcs = crcs;
         copy->peer_count = count;
         copy->peer_version = done->version;
-        copy->peer_has_hashes = done->has_hashes;
         copy->peer_known = true;
     }
 }

@@ -121,7 +121,7 @@ void copy_mark_written(struct chunk_copy *copy)
         if (own != 0 || peer != 0)
             copy_mark_dirty(copy, i, i + 1);
         if (own != 0 && peer != 0 && !has_changed)
-            set_comparable(copy, i, copy->peer_has_hashes);
+            set_comparable(copy, i, true);
     }
     copy_mark_dirty(copy, copy->truncated_block, copy_blocks_known(copy));
     free(copy->own_crcs);

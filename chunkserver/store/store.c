@@ -299,7 +299,7 @@ static int open_label(struct store *s, const char *path, const struct store_opti
         return err_set(ERR_NOT_EMPTY_STATE, why, "%s is already initialized", path);
     if (status == 0)
         status = label_read(s->label_fd, &s->label, why);
-    if (status == 0)
+    if (status == 0 && s->label.level > this_program.level_max) /* all older files are read */
         status = program_runs_at(&this_program, s->label.level, why);
     return status == 0 ? check_label(&s->label, o, path, why) : status;
 }

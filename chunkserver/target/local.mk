@@ -49,6 +49,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/serve/late_flush.c \
     %D%/serve/peers.c \
     %D%/serve/pending.c \
+    %D%/serve/previous_release.h \
     %D%/serve/reports.c \
     %D%/serve/serve.h \
     %D%/serve/state.h \

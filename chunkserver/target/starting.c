@@ -21,7 +21,7 @@ struct starting {
     struct rpc_leader *leader; /* NULL until the first report */
 };
 
-/* A lost report needs no retry, and a leader of release 0.6 does not know the message. */
+/* A lost report needs no retry. */
 static void on_reported(void *arg, struct rpc_reply *reply)
 {
     (void)arg, (void)reply;

@@ -3,7 +3,7 @@
  * stops by itself when the calls stop.
  *
  * Errors: EPERM unless the caller is root or the mount's owner, or if it is in a container that has
- * only a part of the mount; EBUSY while another thread traces; ENOTTY from an older release. */
+ * only a part of the mount; EBUSY while another thread traces. */
 #ifndef CAIRN_CLIENT_API_TRACE_IOCTL_H
 #define CAIRN_CLIENT_API_TRACE_IOCTL_H
 

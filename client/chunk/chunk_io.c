@@ -140,10 +140,10 @@ static void pause_io(struct chunk_io *io, int status)
 static int take_crcs(struct chunk_io *io, struct slice crcs)
 {
     size_t count = crcs.size / sizeof(uint32_t);
-    bool are_hashes = io->flags & CHUNK_READ_HASHES; /* release 0.7 sends the bytes instead */
-    if (!are_hashes && (crcs.size % sizeof(uint32_t) != 0 || count > io->length / BLOCK_SIZE))
+    bool are_crcs = crcs.size % sizeof(uint32_t) == 0 && count <= io->length / BLOCK_SIZE;
+    if (io->flags & CHUNK_READ_HASHES ? crcs.size != sizeof(struct span_hashes) : !are_crcs)
         return -ERR_PROTOCOL;
-    if (are_hashes ? crcs.size != sizeof(struct span_hashes) : count == 0)
+    if (count == 0)
         return 0;
     io->data = buf_create(crcs.size);
     io->data_size = (uint32_t)crcs.size;
@@ -399,8 +399,7 @@ static void on_progress(void *arg)
 }
 
 /* A read gives up on one reader after READ_LATE_MS without progress. For a cold chunk each try gets
- * longer, because its reader may be waiting for a silent member, or be of release 0.6, which
- * reports no progress. */
+ * longer, because its reader may be waiting for a silent member. */
 static uint64_t deadline_of_try(const struct chunk_io *io)
 {
     uint64_t late_ms = loop_now_ms() + READ_LATE_MS * (io->cold.layout != 0 ? io->tries + 1ul : 1);

@@ -68,8 +68,8 @@ struct chunk_io {
     /* READ, at the end: verified bytes [0, data_size) of `data`, the caller's reference now; less
      * than asked = the rest was never written (a copy that has lost it is -ERR_LOST_CHUNK). NULL
      * when there are none. With CHUNK_READ_CRCS the stored CRC of each block in their place, a
-     * little-endian u32. With CHUNK_READ_HASHES a struct span_hashes, or NULL from an old server.
-     */
+     * little-endian u32. With CHUNK_READ_HASHES a struct span_hashes, which is never
+     * NULL. */
     struct buf *data;
     uint32_t data_size;
 

@@ -72,7 +72,7 @@ struct kept_handover {
     uint64_t private_from, private_next, private_end, generation;
     int64_t newest_ns;
     uint64_t began_ms;
-    uint64_t unused[251]; /* zeros; 0.4.0 reads them */
+    uint64_t unused[251]; /* zeros */
 };                        /* tail: the session's load, as on the wire */
 
 /* Key: the inode; only for a handover. */

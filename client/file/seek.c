@@ -102,10 +102,7 @@ static uint32_t find_block(const struct seek *seek)
 static void finish_hashes(struct seek *seek)
 {
     struct span_hashes hashes;
-    if (seek->io.data)
-        memcpy(&hashes, seek->io.data->data, sizeof hashes);
-    else
-        span_set_unknown(&hashes);
+    memcpy(&hashes, seek->io.data->data, sizeof hashes);
     buf_unref(seek->io.data);
     seek->hashed(seek->arg, 0, &hashes, seek->offset + SPAN_BYTES);
     seek_free(seek);

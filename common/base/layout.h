@@ -121,8 +121,8 @@ static inline uint8_t table_next(unsigned layout)
     for (uint8_t layout = layout_of(disk_class, 1); \
          layout != 0 && layout_class(layout) == (disk_class); layout = table_next(layout))
 
-/* In place of the free bytes of a layout. Release 0.8.0 takes it for plenty, so its reservation
- * starts, and waits for the disks. */
+/* In place of the free bytes of a layout, while some of its data is unavailable and the leader has
+ * no figures of those disks. */
 #define ROOM_UNKNOWN ((uint64_t)1 << 60)
 
 /* ---- layout requests ---- */

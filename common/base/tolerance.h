@@ -22,7 +22,7 @@ bool tolerance_is_below(struct tolerance a, struct tolerance b);
 struct tolerance tolerance_min(struct tolerance a, struct tolerance b);
 struct tolerance tolerance_max(struct tolerance a, struct tolerance b);
 
-/* For messages. The result is never 0, which is what an older release sends. */
+/* For messages. The result is never 0. */
 uint32_t tolerance_pack(struct tolerance t);
 struct tolerance tolerance_unpack(uint32_t packed);
 

@@ -220,7 +220,10 @@ static void note_problem(struct leader_server *server, const struct rpc_reply *r
 {
     const char *text = reply->detail;
     size_t size = strlen(server->address);
-    if (reply->status == -ERR_NOT_LEADER && reply->is_remote)
+    bool is_refusal = reply->status == -ERR_NOT_LEADER && reply->is_remote;
+    if (is_refusal && !reply->leader[0] && text[0] && strcmp(text, err_text(reply->status)) != 0)
+        (void)snprintf(server->problem, sizeof server->problem, "is not the leader (%s)", text);
+    else if (is_refusal)
         (void)snprintf(server->problem, sizeof server->problem, "is not the leader%s%s",
                        reply->leader[0] ? ", and redirects to " : "", reply->leader);
     else if (strncmp(text, server->address, size) == 0 && text[size] == ' ')

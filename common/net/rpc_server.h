@@ -170,8 +170,8 @@ void rpc_request_charge(const struct rpc_request *request, uint64_t us);
 void rpc_request_watch(struct rpc_request *request, rpc_ended_fn *ended, void *arg);
 
 /* Tells the caller that the work for the request moves, so that its time limit starts again (B21).
- * Call it as often as you like: the caller hears of it twice a second at most, and not at all if it
- * is of release 0.6. It runs no callback. */
+ * Call it as often as you like: the caller hears of it twice a second at most. It runs no
+ * callback. */
 void rpc_request_progress(struct rpc_request *request);
 
 /* Frees the request. `body` is copied; of the payload's parts references are taken (the caller

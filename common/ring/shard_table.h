@@ -65,8 +65,8 @@ struct target {
     uint64_t flushed_index;
     uint64_t right_from, right_before; /* after it went back: the range of the right disk's index */
     uint8_t faults;                    /* enum disk_faults, until an operator has seen them */
-    /* It has had no lease since this log entry, so its label cannot be higher (D4). 0 = it is up,
-     * or the level is below LEVEL_ROLLBACKS. */
+    /* It has had no lease since this log entry, so its label cannot be higher (D4).
+     * 0 = it is up. */
     uint64_t offline_index;
 };
 

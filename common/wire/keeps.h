@@ -1,6 +1,6 @@
 /* The field `keeps` of session_open. Besides saying that a client caches, it carries the timeout of
  * a mount. The session's row has the byte as it was sent, so a new leader knows the timeout of a
- * mount that it has never heard. Release 0.8.0 only compares the byte with zero. Pure.
+ * mount that it has never heard. Pure.
  *
  * A tool names its timeout only if that is longer than the default. It is then patient: its
  * requests wait for the private inodes of a silent mount as long as a pause would (F34). */
@@ -11,11 +11,11 @@
 
 enum {
     KEEPS_NOTHING = 0,
-    KEEPS_PLAIN = 1, /* it names no timeout: a tool, or a mount of 0.8.0 */
+    KEEPS_PLAIN = 1, /* a tool that names no timeout */
     /* The values in between are the timeout of a soft mount, in steps. */
     KEEPS_HARD = 255,
     KEEPS_STEP_MS = 2000,
-    KEEPS_PLAIN_MS = 60000, /* the default timeout of 0.8.0 */
+    KEEPS_PLAIN_MS = 60000, /* the default timeout */
 };
 
 /* For a soft mount. Rounds up, to between 4 s and 508 s. */

@@ -38,7 +38,7 @@ enum {
     MIRROR_SHARE_ALL = 1000000,
 };
 
-enum { SNAPSHOT_RECEIVED = 10 }; /* the token of a round's snapshot at the standby. Level 7 has 0 */
+enum { SNAPSHOT_RECEIVED = 10 };            /* the token of a round's snapshot at the standby */
 enum { SNAP_DIR_OF_ROOT = 0500 };           /* the mode of a SNAP_DIR that only root may enter */
 #define MIRROR_UNCHECKED       UINT64_MAX   /* no damage stamp has this value */
 #define MIRROR_FAILOVER_NAME   "(failover)" /* of the session in which that command may write */

@@ -310,7 +310,12 @@ enum meta_change_kind { META_CHANGE_ADD = 1, META_CHANGE_PROMOTE, META_CHANGE_RE
 
 /* Free space on a metaserver's disk. metaserver/fs/ops.tbl says what is refused at each level. */
 enum space_level { SPACE_OK, SPACE_LOW, SPACE_SHORT, SPACE_NONE, SPACE_UNHEARD };
-enum member_role { MEMBER_FOLLOWER = 1, MEMBER_CANDIDATE, MEMBER_LEADER };
+enum member_role {
+    MEMBER_FOLLOWER = 1,
+    MEMBER_CANDIDATE,
+    MEMBER_LEADER,
+    MEMBER_OUTDATED, /* its metadata awaits a migration, and Raft does not run */
+};
 /* What an operator wants of a target. DRAINING: it keeps nothing, its slots move to others.
  * MAINTENANCE: it may be away for a while, its slots are not given to others meanwhile. */
 enum target_admin { TARGET_ACTIVE = 0, TARGET_DRAINING = 1, TARGET_MAINTENANCE = 2 };
@@ -321,7 +326,7 @@ enum job_goal {
     GOAL_LAYOUT,
     GOAL_WARM,
     GOAL_COOL,      /* sets the cold rule of a directory, and applies it */
-    GOAL_RECONCILE, /* applies it, because the reconciler has found work. Release 0.6: all rules */
+    GOAL_RECONCILE, /* applies it, because the reconciler has found work */
 };
 /* How a chunk compares with the policy of its file (docs/internals/cold.md, "Policies"). */
 enum cold_state {
@@ -356,7 +361,7 @@ enum job_reason {
     JOB_OTHER_JOB,
     JOB_NO_REPLY,
     JOB_HELD,
-    JOB_UPGRADE,
+    JOB_UPGRADE, /* unused */
     JOB_UNHEARD,
     JOB_REASONS_END
 };

@@ -9,8 +9,8 @@
 #include "fuse/process/anchor.h"
 #include "fuse/process/options.h"
 
-/* The arguments of a trial: cairn-mount --can-follow FORMAT ORIGIN CLUSTER. Older releases pass
- * them. */
+/* The arguments of a trial: cairn-mount --can-follow FORMAT ORIGIN CLUSTER. The previous release
+ * passes them, too. */
 #define INHERITANCE_TRIAL "--can-follow"
 
 /* KEPT_PROCESS, key 0. The paths are absolute: a successor has another working directory, and must

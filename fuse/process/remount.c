@@ -47,11 +47,6 @@ int remount(const char *path, int argc, char **argv, struct err_text *why)
         return err_set(ERR_CONFIG, why, "cannot remount %s: Cairn is not mounted there", path);
     int error = getxattr(path, OPTIONS_XATTR, present, sizeof present - 1) < 0 ? errno : 0;
     int status = options_check_remount(argc, argv, present, &flags, why);
-    if (status != 0 && error == ENODATA)
-        return err_set(ERR_CONFIG, why,
-                       "cannot check these options, because the mount runs an older release; "
-                       "nothing was changed\n"
-                       "  first run: cairn-mount --replace");
     if (status != 0 && error != 0)
         return err_set(ERR_IO, why, "cannot read the options of %.120s: %s; nothing was changed",
                        path, strerror(error));

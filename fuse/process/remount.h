@@ -17,8 +17,8 @@
  * flags. Root only. */
 #define REMOUNT_IOCTL _IO(0xca, 1)
 
-/* The virtual attribute in which a mount shows its options. Releases before 0.9.0 lack it. For a
- * name in "user.", the kernel would first check the directory's mode, which needs the cluster. */
+/* The virtual attribute in which a mount shows its options. For a name in "user.", the kernel
+ * would first check the directory's mode, which needs the cluster. */
 #define OPTIONS_XATTR "system.cairn.options"
 
 /* Gives the mount of Cairn at `path` the flags in these arguments of cairn-mount. One that becomes

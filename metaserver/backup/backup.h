@@ -10,9 +10,9 @@
 /* -ERR_REFUSED if the data directory has no log, or belongs to another user. Call it before
  * meta_open, which would make a new directory. */
 int meta_may_recover(const struct metaserver *m, struct err_text *why);
-/* Makes this node the only member, from its next start on. Call it after meta_open, and do not
- * start Raft. Without the operator's confirmation it prints what the directory holds, and
- * refuses. */
+/* Makes this node the only member, from its next start on. Call it after meta_open, also if that
+ * has found the directory outdated, and do not start Raft. Without the operator's confirmation it
+ * prints what the directory holds, and refuses. */
 int meta_force_new_cluster(struct metaserver *m, struct err_text *why);
 
 /* ---- restore.c, new_history.c, restore_survey.c, restore_chunks.c ---- */
@@ -25,6 +25,8 @@ int meta_restore(struct metaserver *m, struct err_text *why);
  * Errors are those of restore_survey and of the directory; the database is then of no use. */
 int meta_begin_history(struct metaserver *m, const struct raft_config *metaservers,
                        struct err_text *why);
+/* Makes the state in m->fs the beginning of a log with these members. Raft must not run. */
+int meta_begin_log(struct metaserver *m, const struct raft_config *config, struct err_text *why);
 /* Writes the state in m->fs as a checkpoint, and blocks until it is durable. Raft must not run.
  * Errors are those of checkpoint_store_write. */
 int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config,

@@ -3,6 +3,10 @@ noinst_LIBRARIES += %D%/libbackup.a
 %C%_libbackup_a_SOURCES = \
     %D%/backup.h \
     %D%/dump.c \
+    %D%/exchange.c %D%/exchange.h \
+    %D%/log_survey.c %D%/log_survey.h \
+    %D%/migration.c %D%/migration.h \
+    %D%/migration_wait.c \
     %D%/new_history.c \
     %D%/recover.c \
     %D%/restore.c \

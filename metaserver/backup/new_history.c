@@ -2,7 +2,8 @@
  * state is that of a backup (restore.c), or of a surviving metaserver (recover.c). The steps:
  * 1. change_state asks the disks what has happened since, adapts the state to that, and checks it.
  * 2. print_report tells the operator which files may differ.
- * 3. begin_log writes the state as the checkpoint of a log in which this node is the only member.
+ * 3. meta_begin_log writes the state as the checkpoint of a log in which this node is the only
+ * member.
  *
  * The restore marks files by their ctime, so that `find -newerct` can list them. Files with newer
  * data get the time of the restore, and those that may have outdated data get 1 ns less. */
@@ -96,18 +97,14 @@ int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config
 }
 
 /* Writes vote, checkpoint, log and member file, as if this node had just installed a checkpoint
- * that names it as the only member. The checkpoint is the commit point. A crash before it leaves
- * only a vote for an unused term, which does no harm. */
-static int begin_log(struct history *h, struct err_text *why)
+ * with this configuration. The checkpoint is the commit point. A crash before it leaves only a vote
+ * for an unused term, which does no harm. */
+int meta_begin_log(struct metaserver *m, const struct raft_config *config, struct err_text *why)
 {
-    struct metaserver *m = h->m;
-    struct raft_config alone = {0};
     struct checkpoint_id id = position_of(m);
-    int status = raft_config_add(&alone, (uint32_t)m->options.id, true, slice_str(m->address));
+    int status = log_store_set_vote(m->log, id.term, (uint32_t)m->options.id);
     if (status == 0)
-        status = log_store_set_vote(m->log, id.term, (uint32_t)m->options.id);
-    if (status == 0)
-        status = meta_write_checkpoint(m, &alone, why);
+        status = meta_write_checkpoint(m, config, why);
     if (status == 0)
         status = log_store_reset(m->log, id.index, id.term);
     m->member.state = MEMBER_FULL;
@@ -217,5 +214,9 @@ int meta_begin_history(struct metaserver *m, const struct raft_config *metaserve
         print_report(&h);
     (void)fflush(stdout);
     map_release(&h.restored.snapshots);
-    return status != 0 ? status : begin_log(&h, why);
+    if (status != 0)
+        return status;
+    struct raft_config alone = {0};
+    status = raft_config_add(&alone, (uint32_t)m->options.id, true, slice_str(m->address));
+    return status == 0 ? meta_begin_log(m, &alone, why) : not_written(m, status, why);
 }

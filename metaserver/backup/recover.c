@@ -15,6 +15,8 @@
 
 #include "common/base/check.h"
 #include "metaserver/backup/backup.h"
+#include "metaserver/backup/log_survey.h"
+#include "metaserver/backup/migration.h"
 #include "metaserver/node/metaserver.h"
 
 int meta_may_recover(const struct metaserver *m, struct err_text *why)
@@ -34,53 +36,14 @@ int meta_may_recover(const struct metaserver *m, struct err_text *why)
 
 /* ---- what the directory holds ---- */
 
-struct survey {
-    const struct metaserver *m;
-    struct raft_config config;  /* in force at the end of the log */
-    struct raft_config applied; /* in force at the last applied entry */
-    uint64_t term;              /* of the last entry */
-    int64_t time_ns;            /* of the last change; 0 = not in the log */
-};
-
-static void look_at_entry(struct survey *s, const struct raft_entry *entry)
-{
-    struct raft_config config;
-    struct fs_command command;
-    s->term = entry->term;
-    if (entry->kind == RAFT_ENTRY_COMMAND && fs_command_decode(entry->payload, &command) == 0)
-        s->time_ns = command.time_ns;
-    if (entry->kind == RAFT_ENTRY_CONFIG && entry->index > s->m->checkpoint.index &&
-        raft_config_decode(entry->payload, &config) == 0)
-        s->config = config;
-    if (entry->index == meta_applied(s->m))
-        s->applied = s->config;
-}
-
-static uint64_t last_entry(const struct metaserver *m)
-{
-    return m->recovery.last_index > m->checkpoint.index ? m->recovery.last_index
-                                                        : m->checkpoint.index;
-}
-
-static struct survey survey_log(const struct metaserver *m)
-{
-    struct survey s = {.m = m, .config = m->config, .applied = m->config};
-    for (unsigned i = 0; i < m->gathered.count; i++)
-        look_at_entry(&s, &m->gathered.entries[i]);
-    if (m->recovery.last_index <= m->checkpoint.index)
-        s.term = m->checkpoint.term;
-    return s;
-}
-
-static void print_report(const struct metaserver *m, const struct survey *s)
+static void print_report(const struct metaserver *m, const struct log_survey *s)
 {
     char cluster[UUID_TEXT_SIZE];
     uuid_format(&m->cluster, cluster);
     (void)printf("node %" PRIu64 "\ncluster %s\nkey_file %s\ndata %s\nwhole %d\napplied %" PRIu64
                  "\nlast %" PRIu64 "\nterm %" PRIu64 "\ntime_ns %" PRId64 "\n",
                  m->options.id, cluster, m->options.key_file, m->options.data,
-                 m->member.state == MEMBER_FULL, meta_applied(m), last_entry(m), s->term,
-                 s->time_ns);
+                 m->member.state == MEMBER_FULL, s->applied_index, s->index, s->term, s->time_ns);
     for (unsigned i = 0; i < s->config.count; i++) {
         const struct raft_server *server = &s->config.servers[i];
         (void)printf("%s %" PRIu32 " %.*s\n", server->voter ? "voter" : "learner", server->id,
@@ -95,7 +58,7 @@ static void print_report(const struct metaserver *m, const struct survey *s)
 /* Sets this node's address for the new configuration. The options come first, because the machine
  * may have moved. If `peers` omits this node, the old address stays: others may not reach `listen`.
  */
-static void choose_address(struct metaserver *m, const struct survey *s)
+static void choose_address(struct metaserver *m, const struct log_survey *s)
 {
     uint32_t self = (uint32_t)m->options.id;
     const struct raft_server *own = raft_config_find(&s->config, self);
@@ -108,7 +71,7 @@ static void choose_address(struct metaserver *m, const struct survey *s)
  * If the checkpoint is damaged, or the log does not continue it, a new one is written from the
  * database. The check is needed because a start that trusts the database reads only the beginning
  * of the checkpoint. */
-static int ensure_checkpoint(struct metaserver *m, const struct survey *s, struct err_text *why)
+static int ensure_checkpoint(struct metaserver *m, const struct log_survey *s, struct err_text *why)
 {
     struct checkpoint_id id = m->checkpoint;
     if (id.index + 1 >= m->recovery.first_index &&
@@ -117,16 +80,6 @@ static int ensure_checkpoint(struct metaserver *m, const struct survey *s, struc
     if (id.index == meta_applied(m)) /* the new one needs its name */
         (void)checkpoint_store_remove(m->checkpoints, id);
     return meta_write_checkpoint(m, &s->applied, why);
-}
-
-/* True if the log contradicts the checkpoint, and so must not be applied. The last process then
- * died after it installed a checkpoint, and before it reset the log (R9). */
-static bool is_log_overruled(const struct metaserver *m)
-{
-    for (unsigned i = 0; i < m->gathered.count; i++)
-        if (m->gathered.entries[i].index == m->checkpoint.index)
-            return m->gathered.entries[i].term != m->checkpoint.term;
-    return false;
 }
 
 /* -ERR_CORRUPT: the state is not what the leader had (R28). */
@@ -142,12 +95,12 @@ static int apply_batch(struct metaserver *m, const struct raft_entry *entries, u
     return status == 0 ? fs_commit_batch(m->fs) : status;
 }
 
-static int apply_rest_of_log(struct metaserver *m, struct err_text *why)
+static int apply_rest_of_log(struct metaserver *m, const struct log_survey *s, struct err_text *why)
 {
     const struct log_gather *g = &m->gathered;
     uint64_t first = m->recovery.first_index;
     int status = log_gather_holds(g, first, m->recovery.last_index) ? 0 : -ERR_FAULTY_LOG;
-    uint64_t at = is_log_overruled(m) ? g->count : meta_applied(m) + 1 - first;
+    uint64_t at = s->is_overruled ? g->count : meta_applied(m) + 1 - first;
     for (; status == 0 && at < g->count; at += RAFT_DRIVER_APPLY_MAX) {
         unsigned left = g->count - (unsigned)at;
         status = apply_batch(m, g->entries + at,
@@ -165,19 +118,9 @@ static int apply_rest_of_log(struct metaserver *m, struct err_text *why)
                                  m->options.data, err_text(status));
 }
 
-int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
+static int recover(struct metaserver *m, struct err_text *why)
 {
-    if (m->member.state == MEMBER_NEW)
-        return err_set(ERR_REFUSED, why, "%.180s contains no cluster metadata", m->options.data);
-    struct survey survey = survey_log(m);
-    if (!m->options.yes_i_may_lose_data) {
-        print_report(m, &survey);
-        return err_set(
-            ERR_REFUSED, why,
-            "force_new_cluster creates a cluster from this directory alone. Changes that only "
-            "other metaservers have are LOST; never start those with their old data. If quorum is "
-            "permanently lost, confirm with --yes-i-may-lose-data yes");
-    }
+    struct log_survey survey = log_survey_take(m);
     choose_address(m, &survey);
     int status = ensure_checkpoint(m, &survey, why);
     /* The database now runs ahead of what is committed. After a failure the next start rebuilds it.
@@ -185,9 +128,24 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
     if (status == 0)
         status = meta_mark_database(m, "building", why);
     if (status == 0)
-        status = apply_rest_of_log(m, why);
-    if (status == 0)
-        status = meta_begin_history(m, &survey.config, why);
+        status = apply_rest_of_log(m, &survey, why);
+    return status == 0 ? meta_begin_history(m, &survey.config, why) : status;
+}
+
+int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
+{
+    if (m->member.state == MEMBER_NEW)
+        return err_set(ERR_REFUSED, why, "%.180s contains no cluster metadata", m->options.data);
+    if (!m->options.yes_i_may_lose_data) {
+        struct log_survey survey = log_survey_take(m);
+        print_report(m, &survey);
+        return err_set(
+            ERR_REFUSED, why,
+            "force_new_cluster creates a cluster from this directory alone. Changes that only "
+            "other metaservers have are LOST; never start those with their old data. If quorum is "
+            "permanently lost, confirm with --yes-i-may-lose-data yes");
+    }
+    int status = m->is_outdated ? migration_replace(m, recover, why) : recover(m, why);
     if (status == 0)
         (void)printf("m%llu is now the only metaserver. Start it, then add others with new numbers "
                      "and empty directories: cairn meta add\n",

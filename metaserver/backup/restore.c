@@ -4,7 +4,6 @@
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <grp.h>
 #include <libgen.h>
 #include <stdio.h>
@@ -17,9 +16,11 @@
 #include "common/base/dir.h"
 #include "common/base/xalloc.h"
 #include "metaserver/backup/backup.h"
+#include "metaserver/backup/exchange.h"
+#include "metaserver/backup/migration.h"
 #include "metaserver/node/start.h"
 
-enum { PATH_SIZE = 4096, PIECE_SIZE = 1 << 20, WALK_DESCRIPTORS = 8 };
+enum { PATH_SIZE = 4096, PIECE_SIZE = 1 << 20 };
 
 struct restore {
     struct metaserver *m;
@@ -89,19 +90,6 @@ static int claim_place(struct restore *r, struct err_text *why)
     return become_owner(r, why);
 }
 
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *walk)
-{
-    (void)st;
-    (void)kind;
-    (void)walk;
-    return remove(path);
-}
-
-static void remove_staging(const struct restore *r)
-{
-    (void)nftw(r->staging, remove_one, WALK_DESCRIPTORS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-}
-
 /* ---- the new directory ---- */
 
 static int copy_backup(const struct restore *r, struct err_text *why)
@@ -130,6 +118,8 @@ static int load_backup(struct restore *r, struct raft_config *ret_metaservers, s
         status = copy_backup(r, why);
     if (status == 0)
         status = meta_fill_database(r->m, r->backup.id, ret_metaservers, why);
+    if (status == 0)
+        status = migration_convert_filled(r->m, why);
     return status == 0 ? meta_swap_database(r->m, why) : status;
 }
 
@@ -138,7 +128,7 @@ static int build(struct restore *r, struct err_text *why)
     struct metaserver *m = r->m;
     struct raft_config metaservers = {0};
     char *data = m->options.data;
-    remove_staging(r); /* of a restore that was killed */
+    exchange_remove_tree(r->staging); /* of a restore that was killed */
     m->options.data = r->staging;
     m->options.join = true; /* so that no cluster is founded, whatever `peers` says */
     int status = load_backup(r, &metaservers, why);
@@ -151,7 +141,7 @@ static int build(struct restore *r, struct err_text *why)
     if (status == 0 && (rename(r->staging, r->data) != 0 || fsync(r->parent_fd) != 0))
         status = failed(err_from_errno(errno), "move the new directory to", r->data, why);
     if (status != 0)
-        remove_staging(r);
+        exchange_remove_tree(r->staging);
     return status;
 }
 

@@ -91,8 +91,8 @@ static int take_reply(struct place *p, struct slice body)
     struct fs_seen *seen = s->seen;
     struct msg_restore_survey_r r;
     int status = decode_restore_survey_r(body, &r);
-    if (status == 0)
-        status = program_runs_at(&this_program, r.level, NULL);
+    if (status == 0 && r.level > this_program.level_max)
+        status = -ERR_VERSION;
     if (status != 0)
         return status;
     p->uuid = r.uuid;

@@ -4,6 +4,7 @@ noinst_LIBRARIES += %D%/libchunkservers.a
     %D%/allowlist.c %D%/allowlist.h \
     %D%/chunkservers.h \
     %D%/heartbeat.c \
+    %D%/previous_release.h \
     %D%/registration.c \
     %D%/shard_reports.c \
     %D%/term.c

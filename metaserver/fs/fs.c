@@ -54,7 +54,7 @@ struct row_of_ops {
     bool has_caller;
     uint8_t refused_at;
     uint16_t since;
-    int (*run)(struct op *o, struct slice body);
+    op_fn *run;
     int (*answer)(struct query *q, struct slice body);
 };
 
@@ -466,10 +466,9 @@ static int read_caller(struct slice body, struct wire_caller *ret)
 
 /* Runs one command, or only its checks, and fills in o->result. The caller mixes the result into
  * the state hash. */
-static void execute(struct op *o, uint16_t code, struct slice body)
+static void execute(struct op *o, const struct row_of_ops *row, struct slice body)
 {
     struct fs *fs = o->fs;
-    const struct row_of_ops *row = find_op(code);
     struct wire_caller caller = {0};
     struct slice answer = {NULL, 0};
     if (!row || !row->run) {
@@ -498,30 +497,49 @@ static void execute(struct op *o, uint16_t code, struct slice body)
         session_remember(fs, &caller, o->result->status, o->result->code, o->result->body);
 }
 
+static void apply_command(struct fs *fs, const struct fs_command *c, const struct row_of_ops *row,
+                          struct fs_result *ret)
+{
+    struct op o = {.fs = fs,
+                   .view = &fs->writer,
+                   .index = fs->state.applied_index,
+                   .now_ns = c->time_ns,
+                   .victim = c->victim,
+                   .private_from = c->private_from,
+                   .holders = c->holders,
+                   .result = ret,
+                   .reply = &fs->reply};
+    *ret = (struct fs_result){0};
+    bytes_clear(&fs->reply);
+    bytes_clear(&fs->taken_away);
+    execute(&o, row, c->body);
+    int64_t code = ret->status;
+    export_usage_settle(fs);
+    state_mix(&fs->state, &code, sizeof code);
+    state_mix(&fs->state, ret->body.data, ret->body.size);
+}
+
+void fs_execute(struct fs *fs, const struct fs_command *c, op_fn *run, struct fs_result *ret)
+{
+    CHECK(fs->in_batch);
+    const struct row_of_ops *own = find_op(c->code);
+    struct row_of_ops row = own ? *own : (struct row_of_ops){.reply_code = MSG_done_r};
+    row.run = run ? run : row.run;
+    apply_command(fs, c, &row, ret);
+}
+
 int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope,
              struct fs_result *ret)
 {
     CHECK_OBJ(fs, FS_MAGIC);
     struct fs_command c;
-    struct op o = {
-        .fs = fs, .view = &fs->writer, .index = index, .result = ret, .reply = &fs->reply};
     advance_to_entry(fs, index, term);
-    *ret = (struct fs_result){0};
-    bytes_clear(&fs->reply);
-    bytes_clear(&fs->taken_away);
     if (fs_command_decode(envelope, &c) != 0 || !fs_understands(c.code, c.body)) {
+        *ret = (struct fs_result){0};
         fs_abort_batch(fs);
         return -ERR_VERSION;
     }
-    o.now_ns = c.time_ns;
-    o.victim = c.victim;
-    o.private_from = c.private_from;
-    o.holders = c.holders;
-    execute(&o, c.code, c.body);
-    int64_t code = ret->status;
-    export_usage_settle(fs);
-    state_mix(&fs->state, &code, sizeof code);
-    state_mix(&fs->state, ret->body.data, ret->body.size);
+    apply_command(fs, &c, find_op(c.code), ret);
     int status = fs->writer.failure;
     if (status == 0)
         status = program_runs_at(&this_program, fs->state.level, NULL);
@@ -545,7 +563,7 @@ int fs_check_request(struct fs *fs, struct fs_view *view, uint16_t code, struct 
     *ret = (struct fs_result){0};
     bytes_clear(&fs->reply);
     struct op o = {.fs = fs, .view = view, .check_only = true, .result = ret, .reply = &fs->reply};
-    execute(&o, code, body);
+    execute(&o, find_op(code), body);
     return ret->status != 0 || ret->repeated;
 }
 

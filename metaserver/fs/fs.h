@@ -104,6 +104,8 @@ uint16_t fs_client_level(const struct fs *fs);
 uint64_t fs_snapshot_epoch(const struct fs *fs);
 /* Says what to do about a store that fs_open has refused with -ERR_VERSION. */
 void fs_explain_version(struct kv *kv, struct err_text *why);
+/* True if the state in the store is of an earlier release, and needs metaserver/migrate. */
+bool fs_is_outdated(struct kv *kv);
 
 /* ---- commands ---- */
 
@@ -455,6 +457,9 @@ void fs_stream_position(const struct fs_stream *s, uint64_t *ret_index, uint64_t
  * load did not finish is refused by fs_open. -ERR_CORRUPT, -ERR_VERSION, -ERR_NOT_EMPTY_STATE. */
 struct fs_load;
 int fs_load_begin(struct kv *kv, struct fs_load **ret);
+/* Begins a load that stores nothing. fs_load_add ends it at the row with the level: with
+ * -ERR_VERSION if the state is outdated, and else with -ERR_CANCELLED. */
+struct fs_load *fs_load_begin_probe(void);
 int fs_load_add(struct fs_load *l, struct slice piece);
 /* 0 only when the stream was complete; appends the config blob. Ends the load in any case. */
 int fs_load_end(struct fs_load *l, struct bytes *ret_config);

@@ -156,6 +156,7 @@ struct query {
 
 int state_read(struct fs_view *v, struct fs_state *ret);    /* -ERR_NO_ENTRY in an empty store */
 int state_unpack(struct slice value, struct fs_state *ret); /* without layouts_used */
+bool state_is_outdated(struct slice value);                 /* as fs_is_outdated */
 void state_write(struct fs *fs);
 
 /* ---- inodes (inode.c, inode_row.c) ---- */
@@ -314,6 +315,15 @@ bool may_touch(const struct op *o, uint64_t inode);
 void taken_drop(struct op *o, uint64_t session, uint64_t inode); /* removes its TAKEN row */
 /* Runs one command, without looking up or storing its reply in the session. */
 int op_run(struct op *o, uint16_t code, struct slice body);
+/* Applies the command as a part of the last entry, with `run` in place of its own function
+ * unless that is NULL. The batch must be open. An error of the store is left in fs->writer.failure.
+ */
+typedef int op_fn(struct op *o, struct slice body);
+void fs_execute(struct fs *fs, const struct fs_command *c, op_fn *run, struct fs_result *ret);
+/* Of op_clone.c: a clone whatever the erasure code of its source; and whether the file's chunks
+ * may be unfrozen in place. */
+int clone_of_any_code(struct op *o, const struct msg_meta_clone *m);
+bool cow_may_unfreeze(struct op *o, const struct inode *i);
 
 /* ---- chunk slots (chunk_map.c) ---- */
 
@@ -511,8 +521,6 @@ void locks_drop(struct op *o, uint64_t session, uint64_t inode);
 int client_admit(struct fs_view *v, const struct uuid *owner, struct fs_client *ret);
 /* Adds `by` to the client's session count, and updates seen_ns. */
 void client_count(struct op *o, const struct uuid *owner, int by);
-/* Call it once, when the level has risen to LEVEL_POD_USERS. */
-void client_count_volume_keys(struct op *o);
 
 /* Finds or creates the export of this name. An empty directory becomes one, and keeps its owner and
  * mode. Nothing is done while check_only. -ERR_REFUSED: `parent` lies in an export itself;

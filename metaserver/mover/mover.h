@@ -11,7 +11,6 @@ struct bundlings {
     struct layout_job_run *run; /* NULL for the packer */
     uint64_t dir;               /* of the job's rule */
     unsigned members_min;       /* fewer are not worth a bundle */
-    unsigned window_max;        /* singles that are written at a time; 0 = no limit */
     bool frees_space;           /* its parts may use most of the disks' reserve */
 
     /* The owner may read these. */

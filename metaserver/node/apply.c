@@ -172,10 +172,10 @@ int meta_apply_to_state(struct metaserver *m, const struct raft_entry *entry,
         return fs_skip(m->fs, index, entry->term);
     int status = fs_apply(m->fs, index, entry->term, entry->payload, ret_result);
     if (ret_result->refused_level != 0 && ret_result->refused_level < this_program.level_min) {
-        struct err_text why = {""};
-        (void)program_runs_at(&this_program, ret_result->refused_level, &why);
-        log_error("meta.entry_too_old", "index=%llu: %s here, and then run: cairn meta checkpoint",
-                  (unsigned long long)index, why.text);
+        log_error("meta.entry_too_old",
+                  "index=%llu: this log entry is of an earlier release. Start this metaserver "
+                  "again, and then run: cairn upgrade finish",
+                  (unsigned long long)index);
         exit(3);
     }
     if (status == -ERR_VERSION) {

@@ -24,6 +24,7 @@
 #include "common/net/work.h"
 #include "metaserver/node/checkpoint_due.h"
 #include "metaserver/node/metaserver.h"
+#include "metaserver/node/outdated.h"
 
 enum {
     RETRY_MIN_MS = 5000, /* after a failure; doubled with each further one */
@@ -237,9 +238,8 @@ struct checkpointer *checkpointer_create(struct metaserver *m)
      * checkpoint could end this process in the same way. */
     if (m->follows_fault)
         c->next_ms = loop_now_ms() + m->options.checkpoint_every;
-    /* During an upgrade, write a checkpoint at once. The last release may have left one that
-     * this release refuses, and a power cut would make that one necessary (R29). */
-    if (m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max)
+    /* The checkpoint may be outdated, and a power cut would make it necessary (R29). */
+    if (outdated_last_raise(m) > m->checkpoint.index)
         c->next_ms = loop_now_ms();
     if (m->lacks_checkpoint) /* a power cut would now destroy the only copy of the state */
         c->next_ms = loop_now_ms();

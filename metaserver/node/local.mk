@@ -13,6 +13,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/leader.c \
     %D%/metaserver.h \
     %D%/options.h \
+    %D%/outdated.c %D%/outdated.h \
     %D%/propose.c \
     %D%/queries.c %D%/queries.h \
     %D%/space.c \

@@ -80,6 +80,7 @@ struct metaserver {
     bool is_built_anew;    /* this process has rebuilt the database from checkpoint or log */
     bool follows_fault;    /* the start found no mark: see meta_has_mark */
     bool lacks_checkpoint; /* the start found only damaged ones, and relies on the database */
+    bool is_outdated;      /* meta_open has refused the directory: it needs a migration */
     struct member_file member;
     struct fs *fs;
     struct fs_view *view; /* the state at the last commit; use meta_view */

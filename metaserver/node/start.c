@@ -34,6 +34,7 @@
 #include "common/base/xalloc.h"
 #include "common/net/sock.h"
 #include "metaserver/node/metaserver.h"
+#include "metaserver/node/outdated.h"
 #include "metaserver/node/start.h"
 #include "metaserver/store/log_files.h"
 #include "metaserver/store/log_format.h"
@@ -322,7 +323,24 @@ static int build_anew(struct metaserver *m, const struct checkpoint_info *infos,
     return removed != 0 ? removed : open_state(m, why);
 }
 
-static int rebuild(struct metaserver *m, struct err_text *why)
+/* Refuses to rebuild from an outdated checkpoint or log. Changes nothing. */
+static int check_source_level(struct metaserver *m, const struct checkpoint_info *infos, int count,
+                              struct err_text *why)
+{
+    for (int i = 0; i < count && reaches_log(m, infos[i].id); i++) {
+        int status = outdated_check_checkpoint(m, infos[i].id);
+        if (status == 0 && !outdated_founding_follows(m, infos[i].id.index))
+            return 0;
+        if (status != 0 && status != -ERR_VERSION)
+            continue;
+        m->checkpoint = infos[i].id;
+        status = peek_config(m, m->checkpoint, &m->config, why);
+        return status != 0 ? status : outdated_refuse(m, why);
+    }
+    return outdated_founding_follows(m, 0) ? outdated_refuse(m, why) : 0;
+}
+
+static int rebuild(struct metaserver *m, bool was_trusted, struct err_text *why)
 {
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
     meta_restart_by_damage(false); /* a restart would only come here again */
@@ -330,6 +348,11 @@ static int rebuild(struct metaserver *m, struct err_text *why)
     m->config = m->member.first;
     int count = list_checkpoints(m, infos, why);
     int status = count < 0 ? count : check_sources(m, infos, count, why);
+    if (status == 0)
+        status = check_source_level(m, infos, count, why);
+    if (status == 0)
+        log_warn("database.rebuild", "trusted=%d: rebuilding from the checkpoint and the log",
+                 was_trusted);
     /* If the rebuild crashes, the old mark must not vouch for its remains. */
     if (status == 0)
         status = meta_mark_database(m, "building", why);
@@ -444,9 +467,11 @@ static int open_database(struct metaserver *m, struct err_text *why)
             status = 0;
         }
         if (status == 0)
-            status = open_state(m, why);
+            status = outdated_is_database(m) ? outdated_refuse(m, why) : open_state(m, why);
         if (status == 0 && check_log_end(m, why) != 0)
             return -ERR_FAULTY_LOG;
+        if (status == 0 && outdated_founding_follows(m, meta_applied(m)))
+            status = outdated_refuse(m, why);
         if (status == 0 && !fits(m))
             status = -ERR_CORRUPT;
         if (status != 0)
@@ -454,13 +479,7 @@ static int open_database(struct metaserver *m, struct err_text *why)
         if (status == -ERR_NO_SPACE || status == -ERR_REFUSED)
             return status; /* the database is intact; a rebuild would not help */
     }
-    if (status != 0) {
-        log_warn("database.rebuild", "trusted=%d: rebuilding from the checkpoint and the log",
-                 trusted);
-        status = rebuild(m, why);
-    } else {
-        status = compact(m, why);
-    }
+    status = status != 0 ? rebuild(m, trusted, why) : compact(m, why);
     return status == 0 ? meta_mark_database(m, "open", why) : status;
 }
 
@@ -503,8 +522,8 @@ static int open_member_file(struct metaserver *m, bool is_new, struct err_text *
     if (status == -ERR_NO_ENTRY && !is_new)
         return err_set(
             ERR_NO_ENTRY, why,
-            "%.80s is not empty and has no file \"member\": it is not a metaserver directory, or "
-            "is from an earlier release that cannot be converted. Use an empty directory",
+            "%.80s is not empty and has no file \"member\": it is not a metaserver directory. "
+            "Use an empty directory",
             m->options.data);
     if (status != -ERR_NO_ENTRY)
         return status;
@@ -571,6 +590,11 @@ void meta_close(struct metaserver *m, bool is_clean)
     log_store_close(m->log);
     log_gather_release(&m->gathered);
     free(m->database);
+    m->checkpoints = NULL;
+    m->log = NULL;
+    m->database = NULL;
+    m->checkpoint = (struct checkpoint_id){0, 0};
+    m->is_outdated = m->lacks_checkpoint = false;
 }
 
 /* "ID=host:port". */

@@ -6,7 +6,8 @@
 #include "metaserver/node/metaserver.h"
 
 /* Opens directory, log, checkpoints and database. On failure `why` tells the operator what to
- * do. */
+ * do. Outdated metadata is refused and stays unchanged; m->is_outdated is then set, and log and
+ * checkpoints are open. Call meta_close after a failure, too. */
 int meta_open(struct metaserver *m, struct err_text *why);
 /* `is_clean`: everything is written and the database may be trusted at the next start. */
 void meta_close(struct metaserver *m, bool is_clean);

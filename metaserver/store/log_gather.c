@@ -70,6 +70,16 @@ bool log_gather_holds(const struct log_gather *g, uint64_t first, uint64_t last)
     return true;
 }
 
+void log_gather_drop_to(struct log_gather *g, uint64_t index)
+{
+    unsigned count = 0;
+    while (count < g->count && g->entries[count].index <= index)
+        buf_unref(g->entries[count++].buf);
+    g->count -= count;
+    if (count > 0)
+        memmove(g->entries, g->entries + count, g->count * sizeof *g->entries);
+}
+
 void log_gather_release(struct log_gather *g)
 {
     for (unsigned i = 0; i < g->count; i++)

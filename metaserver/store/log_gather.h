@@ -18,6 +18,8 @@ struct log_gather {
 struct log_sink log_gather_sink(struct log_gather *g);
 /* True if `g` holds exactly the entries first..last; last == first - 1 means none. */
 bool log_gather_holds(const struct log_gather *g, uint64_t first, uint64_t last);
+/* Releases the entries up to this index. */
+void log_gather_drop_to(struct log_gather *g, uint64_t index);
 void log_gather_release(struct log_gather *g); /* {0} again */
 
 #endif

@@ -34,7 +34,7 @@ int volumes_open(struct volumes *v, struct call *c);
 /* Turns `status` into the call's error, unless it is 0 or the call has one. Returns true if none.
  */
 bool volumes_close(struct volumes *v, int status);
-/* True if the key lacks a right. Older releases report that as -ERR_REFUSED. */
+/* True if the key lacks a right, or the leader refuses the request. */
 bool volumes_is_refusal(int status);
 
 /* -ERR_NO_ENTRY unless the volume has its data. `ret_dir` is set if it has its directory, else 0.

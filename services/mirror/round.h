@@ -39,7 +39,7 @@ void mirror_tell_error(struct mirror *m, const struct err_text *error);
 /* Fetches the standby's state and status. */
 int mirror_fetch(struct mirror *m, struct err_text *why);
 /* From these, in a form that the source's level takes. The texts point into that status. */
-struct msg_standby_report mirror_make_report(const struct site *standby, const struct site *source);
+struct msg_standby_report mirror_make_report(const struct site *standby);
 /* Tells the source how old the standby's copy is, or that it has become primary. */
 int mirror_report(struct mirror *m, struct err_text *why);
 

@@ -30,7 +30,7 @@ struct round {
 int round_error_at(const char *where, int status, struct err_text *why);
 #define AT_SOURCE(call, why)  round_error_at("the source", call, why)
 #define AT_STANDBY(call, why) round_error_at("this cluster", call, why)
-/* As mirror_report, but the source logs it only if it waits for one. It must be upgraded. */
+/* As mirror_report, but the source logs it only if it waits for one. */
 int mirror_greet(struct mirror *m, struct err_text *why);
 
 /* ---- trees.c ---- */

@@ -20,7 +20,7 @@ static void fetch_owners(struct blocking_client *client, struct look *l)
     owners_sort_by_usage(&l->owners);
 }
 
-/* Metaservers of release 0.8.0 do not have them, and the rest of the look is of use even so. */
+/* The rest of the look is of use also without them. */
 static void fetch_summaries(struct blocking_client *client, struct look *l)
 {
     enum { REPLIES_MAX = 8 }; /* about 4,000 names in the root, and 128 exports */

@@ -67,7 +67,7 @@ static uint32_t measure_round_trip(struct link *l)
 {
     struct latencies all = {.count = 0};
     uint64_t end_ms = loop_now_ms() + GREETING_MS;
-    while (!carry(l, RECEIVE, 0) && l->status != -ERR_NOT_SUPPORTED && loop_now_ms() < end_ms)
+    while (!carry(l, RECEIVE, 0) && loop_now_ms() < end_ms)
         (void)usleep(PAUSE_MS * 1000);
     while (l->status == 0 && all.count < PINGS) {
         uint64_t began_us = loop_now_us();

@@ -123,14 +123,13 @@ const struct command command_config_get = {
 
 /* ---- the harm of a new value. The leader refuses a value that these cannot parse. ---- */
 
-/* A log that is off keeps its events. An older leader does not tell their size. */
+/* A log that is off keeps its events. */
 static const char *audit_restart_harm(struct blocking_client *b, uint64_t size)
 {
     struct msg_audit_list_r log = {0};
     struct err_text why = {""};
     die_if_error(ASK(b, &log, &why, audit_list, .from = 0), &why);
-    bool is_known_to_fit = log.bytes != 0 && log.bytes <= size;
-    if (log.events.count == 0 || is_known_to_fit)
+    if (log.events.count == 0 || log.bytes <= size)
         return NULL;
     return fmt("The audit log has kept %s events while it was off. The oldest ones beyond %s would "
                "be deleted permanently.",

@@ -154,11 +154,25 @@ static void print_started(const char *what, const char *letter, const struct dev
                  seats[count - 1].port + ports - 1, detail, fmt_duration(loop_now_ms() - begun_ms));
 }
 
+static void refuse_outdated(const struct dev_cluster *c)
+{
+    struct members all;
+    (void)members_fetch(c->dir, &all, &(struct err_text){""});
+    bool lacks_quorum = 2 * members_count_outdated(&all) >= c->meta_count;
+    members_release(&all);
+    if (lacks_quorum)
+        die(EXIT_NO_LEADER,
+            "the metadata is from an earlier release, and was not changed\n"
+            "  run: cairn upgrade finish --cluster %s\n  then repeat this command",
+            c->dir);
+}
+
 static void start_metaservers(const struct dev_cluster *c)
 {
     struct cluster_state state = {0};
     uint64_t begun_ms = loop_now_ms();
     start_kind(c, DEV_META, c->meta_count);
+    refuse_outdated(c);
     if (!wait_for(c, 0, LEADER_LIMIT_MS, &state))
         die(EXIT_NO_LEADER, "the %u %s elected no leader within %d s; see %s/m1/log", c->meta_count,
             text_plural(c->meta_count, "metaserver", "metaservers"), LEADER_LIMIT_MS / 1000,

@@ -21,8 +21,8 @@ enum {
 
 static const char *role_name(uint8_t role)
 {
-    static const char *const names[] = {"?", "follower", "candidate", "leader"};
-    return role <= MEMBER_LEADER ? names[role] : "?";
+    static const char *const names[] = {"?", "follower", "candidate", "leader", "outdated"};
+    return role <= MEMBER_OUTDATED ? names[role] : "?";
 }
 
 /* A learner does not vote. Nor does a joining member, which lost its state, until it has caught
@@ -149,6 +149,9 @@ static void report_problems(const struct members *all)
             (void)fprintf(stderr, "cairn: m%u does not respond (%s); %s\n", m->node, m->why.text,
                           text_start_metaserver(slice_str(m->address)));
     }
+    if (members_count_outdated(all) > 0)
+        die(all->leader ? EXIT_PARTIAL : EXIT_NO_LEADER,
+            "the metadata of an earlier release awaits its migration\n  run: cairn upgrade finish");
     if (!all->leader)
         die(EXIT_NO_LEADER, "there is no leader: %u of %u %s, and a quorum requires more than half",
             all->count - down, all->count,

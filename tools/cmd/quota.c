@@ -308,7 +308,7 @@ static void fetch_all(const struct arguments *a, struct bytes *rows, struct owne
             "if you have no key, specify a directory in a mount: cairn quota ls DIRECTORY");
     die_if_error(quotas_fetch(scratch_client(b), rows, &why), &why);
     int status = owners_fetch(b, SIZE_MAX, owners, &why);
-    /* An older release, or a key without names, may refuse this list. */
+    /* A key without names may not see this list. */
     if (option_given(a, "users") || option_given(a, "groups"))
         die_if_error(status, &why);
     else if (status != 0 && !a->is_json)

@@ -72,9 +72,6 @@ static bool print_records(const struct trace_ioctl *got, bool is_json)
             mount);
     if (error == EBUSY)
         die(EXIT_REFUSED, "%s: another cairn trace is already running", mount);
-    if (error == ENOTTY)
-        die(EXIT_REFUSED, "%s: this mount runs an older release\n  try: sudo cairn-mount --replace",
-            mount);
     die(EXIT_ERROR, "%s: the trace has ended: %s", mount, strerror(error));
 }
 

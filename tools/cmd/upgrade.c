@@ -1,5 +1,6 @@
 /* cairn upgrade shows which servers, mounts and clients can run at the next level. cairn upgrade
- * finish raises the level of the servers, and then the level that clients must know. */
+ * finish raises the level of the servers, and then the level that clients must know. Outdated
+ * metaservers are left to upgrade_migrate.c. */
 #include "config.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include "admin/text/json.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
+#include "tools/cmd/upgrade_migrate.h"
 #include "admin/report/sessions.h"
 
 enum { NAMED_MAX = 20 }; /* programs in one line */
@@ -128,7 +130,7 @@ static const char *oldest_running(const struct survey *s, unsigned level)
  * the table, and NULL for one that is older. */
 static const char *oldest_admitted(const struct survey *s, unsigned client_level)
 {
-    static const char *const first[] = {[5] = "0.6.0", [7] = "0.8.0"};
+    static const char *const first[] = {[8] = "0.9.0"};
     return client_level < sizeof first / sizeof *first ? first[client_level]
                                                        : oldest_running(s, client_level);
 }
@@ -352,16 +354,25 @@ static void finish(struct blocking_client *client, const struct survey *s, enum 
         print_behind(s, level); /* they keep working, but lack the fixes of this release */
 }
 
+static int finish_upgrade(const char *cluster, enum consent consent)
+{
+    if (migrate_without_leader(cluster, consent))
+        return migrate_rejoin(cluster);
+    struct blocking_client *client = open_admin(cluster);
+    struct survey s = take_survey(client, cluster);
+    finish(client, &s, consent);
+    return migrate_rejoin(cluster);
+}
+
 static int run_upgrade(const struct arguments *a)
 {
     if (a->word_count == 1 && strcmp(a->words[0], "finish") != 0)
         die(EXIT_USAGE, "unknown argument '%.40s'\n  try: cairn upgrade finish", a->words[0]);
     const char *cluster = command_cluster(a);
-    struct blocking_client *client = open_admin(cluster);
-    struct survey s = take_survey(client, cluster);
     if (a->word_count == 1)
-        finish(client, &s, consent_of(a));
-    else if (a->is_json)
+        return finish_upgrade(cluster, consent_of(a));
+    struct survey s = take_survey(open_admin(cluster), cluster);
+    if (a->is_json)
         json_print(survey_json(&s));
     else
         print_survey(&s);

@@ -8,7 +8,6 @@
  *   otherwise               Copy a chunk into the table of another layout (make_copy).
  *
  * The source is cold if ask.cold.layout is not 0, and lies in a bundle if packed_length is not 0.
- * For a leader of release 0.8, a part is made under the chunk's own id, and not a bundle's.
  *
  * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A task
  * waits, runs, and ends. Heartbeats then repeat its result until the leader no longer lists it. A

@@ -207,7 +207,6 @@ static int take_crcs(struct call *call, const struct rpc_reply *reply)
     if (m.crcs.size)
         memcpy(call->crcs, m.crcs.data, m.crcs.size);
     call->action.done.version = (struct chunk_version){m.version_epoch, m.version_seq};
-    call->action.done.has_hashes = m.has_hashes != 0;
     call->action.done.crcs = call->crcs;
     call->action.done.crc_count = (uint32_t)(m.crcs.size / sizeof(uint32_t));
     return 0;

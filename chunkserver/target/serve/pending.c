@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/hashes.h"
+#include "chunkserver/target/serve/previous_release.h"
 #include "chunkserver/target/serve/serve.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -170,8 +171,8 @@ void reply_crcs(struct pending *p, struct chunk_version version, const struct st
     struct msg_resync_crcs_r m = {.version_epoch = d->version.epoch,
                                   .version_seq = d->version.seq,
                                   .length = a->read.length,
-                                  .has_hashes = 1,
                                   .crcs = slice_of(d->crcs, (size_t)d->crc_count * CRC_SIZE)};
+    previous_release_fill_crcs(&m);
     bytes_clear(&p->dt->body);
     encode_resync_crcs_r(&p->dt->body, &m);
     rpc_reply(p->rpc, MSG_resync_crcs_r, bytes_slice(&p->dt->body), NULL, 0);

@@ -232,8 +232,7 @@ static int run_list(struct store_action *a)
 }
 
 /* Gives the chunk's version, and for each block 0 for a hole or else CHAIN_CRC_WRITTEN. The true
- * CRCs are withheld, because a source of release 0.6.0 would skip blocks with equal CRCs, and those
- * do not prove equal bytes (D59).
+ * CRCs are withheld, because equal CRCs do not prove equal bytes (D59).
  *
  * w->keep is set at the receiver, which answers the source. There an unusable copy goes to trash/
  * and counts as absent, so that the source sends it again. */

@@ -323,26 +323,19 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u8(out, s->history.is_guarded);
 }
 
-/* The level that has added these fields. A row of a lower level lacks them. Such a row is read
- * before the cluster is founded, and in order to refuse an old state. */
-enum { OWNERS_SINCE = 7 };
-
 static bool get_owners_and_audit(struct wire_in *in, struct fs_state *s)
 {
     struct audit_state *a = &s->audit;
-    for (unsigned i = 0; s->level >= OWNERS_SINCE && i < CLASS_COUNT; i++)
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
         if (!get_u64(in, &s->one_replica_dirs[i]))
             return false;
-    return s->level < OWNERS_SINCE ||
-           (get_u64(in, &s->counted_below) && get_u32(in, &s->owner_limit_count) &&
-            get_u64(in, &a->first) && get_u64(in, &a->next) && get_u64(in, &a->bytes) &&
-            get_u64(in, &a->cap));
+    return get_u64(in, &s->counted_below) && get_u32(in, &s->owner_limit_count) &&
+           get_u64(in, &a->first) && get_u64(in, &a->next) && get_u64(in, &a->bytes) &&
+           get_u64(in, &a->cap);
 }
 
 static void put_owners_and_audit(struct bytes *out, const struct fs_state *s)
 {
-    if (s->level < OWNERS_SINCE)
-        return;
     for (unsigned i = 0; i < CLASS_COUNT; i++)
         put_u64(out, s->one_replica_dirs[i]);
     put_u64(out, s->counted_below);
@@ -425,6 +418,13 @@ int state_unpack(struct slice value, struct fs_state *ret)
     return unpack_or_explain(value, ret, NULL);
 }
 
+bool state_is_outdated(struct slice value)
+{
+    struct fs_state state;
+    return state_unpack(value, &state) == -ERR_VERSION &&
+           load_u16(value.data + 2) <= this_program.level_max;
+}
+
 void fs_explain_version(struct kv *kv, struct err_text *why)
 {
     struct fs_view v = {0};
@@ -436,6 +436,18 @@ void fs_explain_version(struct kv *kv, struct err_text *why)
     if (row_get(&v, key_of_table(TABLE_COUNTERS), &value) == 0)
         (void)unpack_or_explain(value, &state, why);
     v.kv->ops->read_end(v.kv);
+}
+
+bool fs_is_outdated(struct kv *kv)
+{
+    struct fs_view v = {0};
+    struct slice value;
+    if (kv->ops->read_begin(kv, &v.kv) != 0)
+        return false;
+    bool is_outdated =
+        row_get(&v, key_of_table(TABLE_COUNTERS), &value) == 0 && state_is_outdated(value);
+    v.kv->ops->read_end(v.kv);
+    return is_outdated;
 }
 
 int state_read(struct fs_view *v, struct fs_state *ret)

@@ -138,6 +138,7 @@ void fs_stream_position(const struct fs_stream *s, uint64_t *ret_index, uint64_t
 
 struct fs_load {
     struct kv *kv;
+    int (*take)(struct fs_load *l, struct slice key, struct slice value);
     struct bytes pending; /* what does not make a whole header or row yet */
     struct bytes config, last_key, state_row;
     uint64_t row_count;
@@ -161,6 +162,40 @@ static int commit_writing(struct fs_load *l)
     return l->kv->ops->commit(l->kv);
 }
 
+static int put_row(struct fs_load *l, struct slice key, struct slice value)
+{
+    if (!is_ascending(bytes_slice(&l->last_key), key))
+        return -ERR_CORRUPT;
+    bytes_clear(&l->last_key);
+    bytes_append(&l->last_key, key.data, key.size);
+    l->row_count++;
+    /* The counters are written last, so their absence marks a torn load. */
+    if (key.size == 1 && key.data[0] == TABLE_COUNTERS) {
+        bytes_append(&l->state_row, value.data, value.size);
+        return 0;
+    }
+    int status = l->writing ? 0 : begin_writing(l);
+    if (status == 0)
+        status = l->kv->ops->put(l->kv, key, value);
+    if (status == 0 && ++l->batch_rows >= LOAD_BATCH_ROWS)
+        status = commit_writing(l);
+    return status;
+}
+
+static int probe_row(struct fs_load *, struct slice key, struct slice value)
+{
+    if (key.size != 1 || key.data[0] != TABLE_COUNTERS)
+        return 0;
+    return state_is_outdated(value) ? -ERR_VERSION : -ERR_CANCELLED;
+}
+
+struct fs_load *fs_load_begin_probe(void)
+{
+    struct fs_load *l = xcalloc(1, sizeof *l);
+    l->take = probe_row;
+    return l;
+}
+
 /* -ERR_NOT_EMPTY_STATE unless the store is empty. */
 int fs_load_begin(struct kv *kv, struct fs_load **ret)
 {
@@ -180,6 +215,7 @@ int fs_load_begin(struct kv *kv, struct fs_load **ret)
         return status ? status : -ERR_NOT_EMPTY_STATE;
     struct fs_load *l = xcalloc(1, sizeof *l);
     l->kv = kv;
+    l->take = put_row;
     *ret = l;
     return 0;
 }
@@ -222,26 +258,6 @@ int fs_load_peek_config(struct slice piece, struct slice *ret_config)
     return used > 0 ? 0 : -ERR_CORRUPT;
 }
 
-static int put_row(struct fs_load *l, struct slice key, struct slice value)
-{
-    if (!is_ascending(bytes_slice(&l->last_key), key))
-        return -ERR_CORRUPT;
-    bytes_clear(&l->last_key);
-    bytes_append(&l->last_key, key.data, key.size);
-    l->row_count++;
-    /* The counters are written last, so their absence marks a torn load. */
-    if (key.size == 1 && key.data[0] == TABLE_COUNTERS) {
-        bytes_append(&l->state_row, value.data, value.size);
-        return 0;
-    }
-    int status = l->writing ? 0 : begin_writing(l);
-    if (status == 0)
-        status = l->kv->ops->put(l->kv, key, value);
-    if (status == 0 && ++l->batch_rows >= LOAD_BATCH_ROWS)
-        status = commit_writing(l);
-    return status;
-}
-
 static int64_t take_row(struct fs_load *l, struct slice in)
 {
     if (in.size >= 1 && in.data[0] == 0) {
@@ -259,7 +275,7 @@ static int64_t take_row(struct fs_load *l, struct slice in)
         return -ERR_CORRUPT;
     if (in.size - ROW_FIXED_SIZE < key_size + value_size)
         return 0;
-    int status = put_row(l, slice_of(in.data + ROW_FIXED_SIZE, key_size),
+    int status = l->take(l, slice_of(in.data + ROW_FIXED_SIZE, key_size),
                          slice_of(in.data + ROW_FIXED_SIZE + key_size, value_size));
     return status ? status : (int64_t)(ROW_FIXED_SIZE + key_size + value_size);
 }

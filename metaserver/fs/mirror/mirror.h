@@ -55,9 +55,8 @@ void mirror_restored(struct op *o);
 bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret);
 /* The same, but also a tree that the source has removed. */
 bool fs_next_tree_record(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret);
+bool mirror_tree_get(struct fs_view *v, uint64_t dir, struct rec_mirror_tree *ret); /* the same */
 void mirror_forget_trees(struct op *o);
-/* A step of the raise to LEVEL_FAILOVERS: a standby's snapshots get their token. */
-void mirror_mark_received(struct op *o);
 /* The inode is being freed. */
 void mirror_forget_pair(struct op *o, uint64_t inode);
 

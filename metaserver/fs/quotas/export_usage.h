@@ -9,7 +9,7 @@
 struct export_usage {
     uint64_t row_bytes;           /* by which its rows have grown since level 7 */
     uint64_t inodes[CLASS_COUNT]; /* those that owners.h has counted, by disk class */
-    uint64_t volume_keys;         /* its clients with CLIENT_VOLUMES; 0 below LEVEL_POD_USERS */
+    uint64_t volume_keys;         /* its clients with CLIENT_VOLUMES */
 };
 
 /* The changes of one export's row that the present log entry has not written yet. */

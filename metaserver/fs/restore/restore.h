@@ -77,7 +77,7 @@ struct fs_seen {
     uint64_t inode_number; /* without the number of its export */
     uint16_t export_id;
     uint32_t generation;
-    uint16_t level; /* a chunkserver of 0.8.0 or before does not tell it */
+    uint16_t level;
 };
 
 int fs_found_bundle_compare(const void *left, const void *right); /* for qsort */

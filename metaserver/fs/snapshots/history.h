@@ -97,7 +97,7 @@ bool saved_slot(struct slice key, const struct saved *s, struct rec_chunk_slot *
 
 /* A snapshot is gone, so its saved rows must be looked at again. */
 void history_begin_sweep(struct fs *fs);
-/* Call it when the level rises to LEVEL_READERS. */
+/* For the migration of a state whose saved rows are not listed yet. */
 void history_make_lists(struct fs *fs);
 bool history_is_sweeping(struct fs_view *v);
 /* Looks at as many rows as the entry has time for. Moves the cursor. */

@@ -24,8 +24,8 @@
       ansible.builtin.assert:
         that: (cairn_answers.results[1].stdout | from_json).client_level | default(0) >= cairn_required_client_level
         fail_msg: >-
-          The cluster has not finished its upgrade to 0.6. Follow "Upgrading an older cluster" in
-          NEWS first.
+          The cluster has not finished its upgrade to 0.9, so it cannot be upgraded while it runs.
+          See "Skipping releases" in docs/guide/upgrades.md.
         quiet: true
 
     # After a failed run, this keeps the same packages away from the next server.

@@ -40,5 +40,5 @@ cairn_fstab_options: >-
         if cairn_is_server else [])
      + cairn_mount_options }}
 
-# `cairn upgrade` reports this client level once the upgrade to 0.6 is finished.
-cairn_required_client_level: 5
+# `cairn upgrade` reports this client level once the upgrade to 0.9 is finished.
+cairn_required_client_level: 8

@@ -1,6 +1,5 @@
-/* The commands by which a leader of release 0.8 encodes or copies one chunk. This release proposes
- * none of them. But during an upgrade it must apply them exactly as 0.8 does, until the level is
- * raised. From then on they are refused, and they can go when level 7 is no longer supported.
+/* The commands by which a leader below level 8 has encoded or copied one chunk. No release proposes
+ * them any more, but the log of an outdated metaserver may hold them.
  *
  * There are two sequences, each of which ends with a commit or an abort:
  * - Encoding makes the parts of a chunk under the chunk's own id. cold_seal seals the chunk, the
@@ -13,6 +12,8 @@
  * Each try of an encoding uses the same id, so a late delete of an earlier try could remove the new
  * parts (E25). The chunk's sealed row therefore remembers its last delete in `garbage`. A commit
  * counts only if that delete is done, and no other was queued since the try began. */
+#include "metaserver/migrate/replay.h"
+
 #include "common/base/check.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -22,25 +23,24 @@
 
 #include "common/base/banned.h"
 
-static bool is_too_late(const struct op *o)
+/* True while a delete of earlier parts of the chunk is still queued. s->garbage is 1 more than the
+ * number of that row in the queue, or 0 if there has been none. */
+static bool has_garbage(struct fs_view *v, const struct sealed *s)
 {
-    return o->fs->state.level >= LEVEL_SINGLES;
-}
-
-static int old_job_check(const struct op *o, uint32_t job)
-{
-    return is_too_late(o) ? -ERR_REFUSED : cooling_job_check(o, job);
+    struct slice value;
+    return s->garbage != 0 &&
+           row_get(v, key_of_u64(TABLE_DELETED, s->garbage - 1), &value) != -ERR_NO_ENTRY;
 }
 
 /* ---- encoding under the chunk's own id ---- */
 
 /* A chunk that is already cold is sealed, and only needs the table of its new code. -ERR_FILE_OPEN:
  * the file has changed since the leader found all its writes flushed. */
-int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
+int replay_cold_seal(struct op *o, const struct msg_cold_seal *m)
 {
     struct inode i;
     struct rec_chunk_slot slot;
-    int status = layout_is_cold(m->layout) ? old_job_check(o, m->job) : -ERR_INVALID;
+    int status = layout_is_cold(m->layout) ? cooling_job_check(o, m->job) : -ERR_INVALID;
     if (status == 0)
         status = inode_get(o->view, m->inode, &i);
     if (status == 0)
@@ -49,8 +49,7 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
         return status;
     struct chunk_id id = slot_chunk(i.number, &slot);
     if (fs_chunk_cold(o->view, &id).layout != 0) {
-        if (!o->check_only)
-            layout_use(o->fs, m->layout);
+        layout_use(o->fs, m->layout);
         return reply_done(o);
     }
     /* A chunk that cannot cool is invalid. But if the file has changed, slot_seal reports that
@@ -59,7 +58,7 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
         unflushed_state_of(o->view, i.number) == UNFLUSHED_NONE)
         return -ERR_INVALID;
     status = slot_seal(o, &i, &slot, m->data_version);
-    if (status != 0 || o->check_only)
+    if (status != 0)
         return status;
     layout_use(o->fs, m->layout);
     return reply_done(o);
@@ -89,7 +88,7 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
     const struct shard *s = shard_table_shard(
         t, m->cold.layout, ring_shard_of_chunk(m->id.inode, m->id.index, t->shard_count));
     struct shared z;
-    int status = cold_is_valid(&m->cold) ? old_job_check(o, m->job) : -ERR_INVALID;
+    int status = cold_is_valid(&m->cold) ? cooling_job_check(o, m->job) : -ERR_INVALID;
     if (status != 0)
         return status;
     if (!fs_sealed(o->view, &m->id, ret_old) || ret_old->packed.bundle != 0)
@@ -102,16 +101,16 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
         return -ERR_NO_ENTRY;
     if (!shard_cold_is_whole(s, m->cold.layout) || s->epoch != m->epoch)
         return -ERR_STALE;
-    if (ret_old->garbage != m->garbage || fs_sealed_has_garbage(o->view, ret_old))
+    if (ret_old->garbage != m->garbage || has_garbage(o->view, ret_old))
         return -ERR_STALE;
     return m->slots != 0 && shared_get(o->view, m->id, &z) && z.slots > m->slots ? -ERR_STALE : 0;
 }
 
-int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
+int replay_cold_commit(struct op *o, const struct msg_cold_commit *m)
 {
     struct sealed old;
     int status = commit_check(o, m, &old);
-    if (status != 0 || o->check_only)
+    if (status != 0)
         return status;
     CHECK(cold_is_valid(&m->cold) && old.packed.bundle == 0);
     CHECK(old.garbage == m->garbage); /* E25: no delete has met the new parts */
@@ -139,14 +138,14 @@ int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
 /* Queues the parts of a failed try for deletion, unless the try has been committed after all. A
  * sealed row can remember only one delete. So while an earlier one is pending, this leaves the
  * parts to the inventories of the targets. */
-int op_cold_abort(struct op *o, const struct msg_cold_abort *m)
+int replay_cold_abort(struct op *o, const struct msg_cold_abort *m)
 {
     struct sealed s;
-    if (!layout_is_cold(m->layout) || is_too_late(o))
+    if (!layout_is_cold(m->layout))
         return -ERR_INVALID;
     bool is_sealed = fs_sealed(o->view, &m->id, &s);
-    if (o->check_only || s.cold.layout == m->layout || s.packed.bundle != 0 ||
-        fs_sealed_has_garbage(o->view, &s) || !layout_set_has(fs_layouts_wanted(o->fs), m->layout))
+    if (s.cold.layout == m->layout || s.packed.bundle != 0 || has_garbage(o->view, &s) ||
+        !layout_set_has(fs_layouts_wanted(o->fs), m->layout))
         return reply_done(o);
     if (is_sealed) {
         discard_parts(o->fs, &s, m->layout);
@@ -167,8 +166,8 @@ static int get_slot(struct op *o, uint32_t job, const struct chunk_id *copy, str
     int status = 0;
     /* Nothing is copied while deletes are held, as they are after a restore (E13). */
     if (job != 0)
-        status = old_job_check(o, job);
-    else if (is_too_late(o) || fs_config(o->fs, CONFIG_hold_deletes))
+        status = cooling_job_check(o, job);
+    else if (fs_config(o->fs, CONFIG_hold_deletes))
         status = -ERR_REFUSED;
     if (status == 0)
         status = inode_get(o->view, copy->inode, ret_file);
@@ -178,7 +177,7 @@ static int get_slot(struct op *o, uint32_t job, const struct chunk_id *copy, str
 }
 
 /* -ERR_FILE_OPEN: the file has changed since the leader read it. */
-int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
+int replay_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
 {
     struct inode i;
     struct rec_chunk_slot slot;
@@ -190,8 +189,6 @@ int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
         return -ERR_INVALID;
     if (m->generation != i.chunk_generation + 1)
         return -ERR_FILE_OPEN;
-    if (o->check_only)
-        return 0;
     inode_note_copy(o, &i);
     inode_renew(o, &i);
     CHECK(i.chunk_generation == m->generation && i.moving_layout == 0);
@@ -200,7 +197,7 @@ int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
 }
 
 /* An unchanged generation and data_version prove that the slot is still the one that was copied. */
-int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
+int replay_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
 {
     struct inode i;
     struct rec_chunk_slot slot;
@@ -210,8 +207,6 @@ int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
         return status;
     if (i.chunk_generation != m->copy.generation || i.data_version != m->data_version)
         return -ERR_FILE_OPEN;
-    if (o->check_only)
-        return 0;
     slot_relocate(o, &i, &slot, m->copy.generation);
     inode_relocated(o, &i);
     CHECK(i.moved_generation >= m->copy.generation && i.data_version == o->index);
@@ -222,11 +217,11 @@ int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
     return reply_done(o);
 }
 
-int op_chunk_copy_abort(struct op *o, const struct msg_chunk_copy_abort *m)
+int replay_chunk_copy_abort(struct op *o, const struct msg_chunk_copy_abort *m)
 {
-    if (!layout_is_valid(m->layout) || is_too_late(o))
+    if (!layout_is_valid(m->layout))
         return -ERR_INVALID;
-    if (!o->check_only && layout_set_has(fs_layouts_wanted(o->fs), m->layout) &&
+    if (layout_set_has(fs_layouts_wanted(o->fs), m->layout) &&
         fs_find_chunk(o->view, &m->copy) == -ERR_NO_ENTRY)
         garbage_add(o->fs, m->copy, m->layout);
     return reply_done(o);

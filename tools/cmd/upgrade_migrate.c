@@ -1,0 +1,171 @@
+/* Leads the migration of outdated metaservers (docs/internals/upgrades.md).
+ *
+ * The *source* is the metaserver with the newest log, as Raft compares logs. It has each committed
+ * entry. All metaservers must respond, so that each run chooses the same source, or finds that the
+ * source leads already. Otherwise two runs could make two clusters. */
+#include "tools/cmd/upgrade_migrate.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+#include "admin/requests/meta_change.h"
+#include "common/base/check.h"
+#include "common/base/level.h"
+#include "tools/cli/ask.h"
+
+#include "common/base/banned.h"
+
+constexpr unsigned WAIT_S = 24 * 3600; /* for one metaserver; the user can interrupt it */
+constexpr unsigned PAUSE_US = 200'000;
+constexpr unsigned LEADER_TRIES = 300; /* a minute: the source checks its database at the start */
+
+static void release_members(void *all)
+{
+    members_release(all);
+}
+
+/* The list is empty if no metaserver responds to this key. */
+static const struct members *fetch_members(const char *cluster)
+{
+    struct members *all = scratch(sizeof *all);
+    (void)members_fetch(cluster, all, &(struct err_text){""});
+    scratch_defer(release_members, all);
+    return all;
+}
+
+static const struct members *await_leader(const char *cluster, unsigned tries)
+{
+    const struct members *all = fetch_members(cluster);
+    while (!all->leader && --tries > 0) {
+        (void)usleep(PAUSE_US);
+        all = fetch_members(cluster);
+    }
+    return all;
+}
+
+/* -ERR_BUSY: it still works for an earlier run of this command. */
+static void ask_to_migrate(const struct member *one, uint32_t source, uint64_t term)
+{
+    struct err_text why = {""};
+    int status;
+    (void)fflush(stdout);
+    while ((status = member_ask(one->key, one->address,
+                                MESSAGE(meta_migrate, .source = source, .term = term),
+                                WAIT_S * 1000, MSG_done_r, scratch_bytes(), &why)) == -ERR_BUSY)
+        (void)usleep(PAUSE_US);
+    if (status != 0)
+        die(EXIT_ERROR, "m%u was not migrated: %s\n  nothing is lost; repeat: cairn upgrade finish",
+            one->node, why.text);
+}
+
+/* ---- the source ---- */
+
+/* A metaserver with an empty log has lost its directory, and knows nothing. */
+static void require_all(const struct members *all)
+{
+    for (const struct member *one = all->items; one < all->items + all->count; one++) {
+        if (one->status != 0)
+            die(EXIT_REFUSED,
+                "nothing was changed: m%u at %s may have the newest metadata (%s)\n"
+                "  install Cairn %s there, and start it; if it is permanently lost, see: cairn "
+                "meta recover",
+                one->node, one->address, one->why.text, this_program.release);
+        if (!member_is_outdated(one) && one->said.last_index != 0)
+            die(EXIT_REFUSED,
+                "nothing was changed: m%u has current metadata, but there is no leader\n"
+                "  try again; if no leader is elected, see: cairn meta recover",
+                one->node);
+    }
+    if (2 * members_count_outdated(all) <= all->count)
+        die(EXIT_REFUSED, "nothing was changed: too many metaservers have lost their data\n"
+                          "  see: cairn meta recover");
+}
+
+static bool has_newer_log(const struct msg_meta_member_r *a, const struct msg_meta_member_r *b)
+{
+    return a->last_term != b->last_term ? a->last_term > b->last_term
+                                        : a->last_index > b->last_index;
+}
+
+/* The list may be that of a metaserver that has missed a change of the members. */
+static const struct member *choose_source(const struct members *all)
+{
+    const struct member *source = nullptr;
+    struct rec_meta_status row;
+    for (const struct member *one = all->items; one < all->items + all->count; one++)
+        if (member_is_outdated(one) && (!source || has_newer_log(&one->said, &source->said)))
+            source = one;
+    CHECK(source != nullptr);
+    for (struct slice at = source->said.metas.raw; rec_meta_status_next(&at, &row);)
+        if (!members_find(all, fmt("%u", row.node)))
+            die(EXIT_REFUSED,
+                "nothing was changed: the metaservers disagree about their members\n"
+                "  try: cairn upgrade finish --cluster %s",
+                source->address);
+    return source;
+}
+
+bool migrate_without_leader(const char *cluster, enum consent consent)
+{
+    const struct members *all = fetch_members(cluster);
+    unsigned outdated = members_count_outdated(all);
+    if (outdated > 0 && outdated < all->count) /* the others may be electing a leader */
+        all = await_leader(cluster, ELECTION_TRIES * 1'000'000 / PAUSE_US);
+    if (all->leader || members_count_outdated(all) == 0)
+        return false;
+    require_all(all);
+    const struct member *source = choose_source(all);
+    uint64_t term = 0;
+    for (unsigned i = 0; i < all->count; i++)
+        term = all->items[i].said.term > term ? all->items[i].said.term : term;
+    confirm_harm(consent, fmt("This converts the metadata of an earlier release to Cairn %s. You "
+                              "cannot downgrade after this step, and older clients are refused.",
+                              this_program.release));
+    (void)printf("Converting the metadata of m%u, which is the newest.\n", source->node);
+    command_note_change();
+    ask_to_migrate(source, source->node, term);
+    if (!await_leader(cluster, LEADER_TRIES)->leader)
+        die(EXIT_NO_LEADER,
+            "m%u is migrated, but has not started\n  see its log; then repeat: cairn upgrade "
+            "finish",
+            source->node);
+    (void)printf("The servers use the formats of %s from now on.\n", this_program.release);
+    return true;
+}
+
+/* ---- the others ---- */
+
+/* An earlier run may have ended before they could vote. But with an even number of metaservers, the
+ * last one waits as a learner for another. */
+static bool should_all_vote(const struct members *all)
+{
+    struct rec_meta_status row;
+    bool has_learner = false, had_learner = members_count_outdated(all) == 0;
+    for (const struct member *one = all->items; one < all->items + all->count; one++) {
+        if (one->status != 0 && members_count_outdated(all) == 0)
+            return false;
+        has_learner |= !one->is_voter;
+        for (struct slice at = one->said.metas.raw;
+             member_is_outdated(one) && rec_meta_status_next(&at, &row);)
+            had_learner |= !row.voter;
+    }
+    return has_learner && (all->count % 2 == 1 || !had_learner);
+}
+
+int migrate_rejoin(const char *cluster)
+{
+    const struct members *all = await_leader(cluster, LEADER_TRIES);
+    if (!all->leader)
+        die(EXIT_NO_LEADER, "the cluster has no leader\n  see: cairn meta ls");
+    for (const struct member *one = all->items; one < all->items + all->count; one++)
+        if (member_is_outdated(one)) {
+            (void)printf("m%u fetches the metadata from m%u.\n", one->node, all->leader->node);
+            ask_to_migrate(one, all->leader->node, 0);
+        }
+    if (members_count_outdated(all) > 0)
+        (void)printf("Each of these metaservers keeps its old files in the subdirectory "
+                     "before-migration.1 of its data directory.\nYou can remove them when you have "
+                     "checked your data.\n");
+    (void)fflush(stdout);
+    return should_all_vote(all) ? meta_promote_all(cluster, WAIT_S) : EXIT_GOOD;
+}
