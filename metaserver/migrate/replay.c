@@ -258,3 +258,27 @@ int migration_replay(struct migration *g, uint64_t index, uint64_t term, struct 
         status = fs_command_decode(command, &c) == 0 ? replay_command(g, &c) : -ERR_REFUSED;
     return status == 0 && index % BATCH_ENTRIES == 0 ? fs_commit_batch(g->fs) : status;
 }
+
+/* The replay has dated the offline disks, but a chunkserver below level 8 could still raise the
+ * index in its label afterwards. The leader would take that for a rollback of the metadata (D4). */
+static void date_offline_targets(struct fs *fs)
+{
+    struct fs_result result = {};
+    struct op o = {
+        .fs = fs, .view = &fs->writer, .index = fs->state.applied_index + 1, .result = &result};
+    for (unsigned i = 0; i < fs->table.target_count; i++)
+        fs->table.targets[i].offline_index = 0;
+    table_save(&o);
+}
+
+int migration_end(struct migration *g)
+{
+    int status = g->fs->in_batch ? 0 : fs_begin_batch(g->fs);
+    if (status == 0) {
+        date_offline_targets(g->fs);
+        status = fs_commit_batch(g->fs);
+    }
+    fs_close(g->fs);
+    g->fs = nullptr;
+    return status;
+}

@@ -222,11 +222,3 @@ int migration_begin(struct kv *take_kv, struct migration *ret)
         fs_close(g.fs);
     return status;
 }
-
-int migration_end(struct migration *g)
-{
-    int status = g->fs->in_batch ? fs_commit_batch(g->fs) : 0;
-    fs_close(g->fs);
-    g->fs = nullptr;
-    return status;
-}
