@@ -58,7 +58,7 @@ fi
 # `full` takes plants and files for clang-tidy only if they differ from the last release. Without a history, and in the other
 # checks, $since is empty: all are taken.
 since=
-[ $check != full ] || since=$(git log -1 --format=%H --diff-filter=A --min-parents=1 -- tests/golden/releases/\*.tar.xz 2> /dev/null)
+[ $check != full ] || since=$(git log -1 --format=%H --diff-filter=A --min-parents=1 -- "$(printf '%s\n' tests/golden/releases/*.tar.xz | sort -V | tail -1)" 2> /dev/null)
 
 # Each commit has 1,000 seeds of its own, so that no two soaks play the same ones. FIRST_SEED= replays those of another.
 first_seed=${FIRST_SEED:-$((16#0$(git rev-parse HEAD 2> /dev/null | cut -c1-5) * 1000 + 1000))}

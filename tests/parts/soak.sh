@@ -38,7 +38,7 @@ t0054-locks                  CYCLES=10000
 t0056-write-behind           ROUNDS=50
 t0076-upgrade                ROUNDS=20
 t0082-last-release           ROUNDS=20
-t0082-last-release           RELEASE=0.8.0
+t0263-migration-killed       KILLS=200
 t0084-trash                  FILES=20000 LEVELS=1000 OPEN_SECONDS=60
 t0086-trash-space            DISK_MIB=4000
 t0088-quota-random           OPERATIONS=100000

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Makes VERSION.tar.xz: the data directories of a small cluster of this release, a backup, and the list of its files.
-# t0083 tries each of them, so never make one again after its release. The key in it protects nothing.
+# t0083 and t0261 try each of them, so never make one again after its release. The key in it protects nothing.
 # It also writes ../released-levels.txt, for tests/lint/levels.
 # usage: CAIRN_BUILD=... tests/lib/own_network.sh tests/golden/releases/make.sh
 . "$(dirname "$0")/../../lib/integration.sh"

@@ -19,7 +19,7 @@ check "a new mount works with old servers" "$new" mount "$D" "$second"
 python3 "$here/steady_load.py" "$M" "$second" "$work/stop" "$work/manifest" > "$work/load.out" 2>&1 &
 load=$!
 check "nothing is to be finished" says "already use the formats" "$new" upgrade finish
-refuse "a tool that is too new is refused" 5 "too new for level $level; use an older release" "$later" status --cluster "$D"
+refuse "a tool that is too new is refused" 5 "formats of an earlier release; install Cairn .*later" "$later" status --cluster "$D"
 
 for round in $(seq "${ROUNDS:-1}"); do
     check "round $round: forth" roll "$new" "${servers[@]}"
@@ -33,7 +33,7 @@ check "so does server ls" says '^c2 .*\+next' "$new" server ls
 refuse "finish needs every server" 7 'Not upgraded yet: c3' "$new" upgrade finish --yes --cluster "$D"
 stop c3
 refuse "also one that is down" 7 'c3 is not responding' "$new" upgrade finish --yes --cluster "$D"
-check "a chunkserver that is too new is refused" bash -c "! '$later' dev start --dir '$D' c3 && grep 'too new for level $level' '$D/c3/log'"
+check "a chunkserver that is too new is refused" eval '"$later" dev start --dir "$D" c3; wait_for 30 grep "formats of an earlier release" "$D/c3/log" && { is_stopped c3 || stop c3; }'
 check "c3 is upgraded" "$new" dev start --dir "$D" c3
 wait_for 60 is_whole
 refuse "finish asks first" 7 'yes' "$new" upgrade finish --cluster "$D"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # A cluster of the last release, built from the repository's history, is upgraded to this tree under load from an old and a new mount:
-# daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order, RELEASE= for another one.
-# All machines lose power before the finish, and after it. The old mount works at the new level.
+# daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order, LAST_COMMIT= for another start.
+# All machines lose power before the finish. Both releases have the same level; t0076 raises one.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0082-last-release
 last=${CAIRN_LAST:-$work/last}
@@ -59,8 +59,6 @@ own_disk || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 cairn=$old
 few_shards 64 --chunk 3
 cluster_up
-old_level=$("$old" status --cluster "$D" | grep -oP '^release .* level \K[0-9]+')
-level=$(grep -m1 -oP 'level_max = \K[0-9]+' "$top/common/base/level.c")
 studio7() { CAIRN_KEY=$key "$1" ls cairn:/ --cluster "$(paste -sd, "$D/metaservers")"; } # TOOL
 key=$("$old" client add studio7 --print-key --cluster "$D")
 check "a workstation uses the old cluster, and is switched off" studio7 "$old"
@@ -79,48 +77,29 @@ check "P11: the logs go on" wait_for 30 logs_go_on before
 check "no file is damaged" "$new" damage ls --cluster "$D"
 check "D59: an old source resyncs records to a new server" resyncs_records "$old" "$new"
 check "D59: and a new source to an old server" resyncs_records "$new" "$old"
-[ "$old_level" = "$level" ] && exit # nothing is left to finish
 check "the last old server is upgraded" roll "$new" c3
-refuse "an old program is denied with the error that it knows" 7 "no admin rights" env CAIRN_KEY="$key" "$old" client ls --cluster "$(paste -sd, "$D/metaservers")"
-check "an off-site backup ends before the finish" "$new" offsite done --except /resting --cluster "$D"
-check "status says that a step is left" says "level $old_level .*not finished" "$new" status
-
-check "a snapshot, and history, at the old level" eval '"$new" snapshot create "$second/resting" old && touch "$second/resting/1"'
-start_load finished
-refuse "the servers finish the upgrade beside the old mount" 6 "Not upgraded yet" "$new" upgrade finish --yes --cluster "$D"
-check "status has the new level" says "level $level" "$new" status
-check "what that backup has left out stays unknown" says "^/resting .*may be incomplete" "$new" protection
-mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
-check "what the old mount removes is restored" "$new" trash restore "$second/old"
-check "and it sees that" grep kept "$M/old/file"
-stop_load
-check "an old tool still works" "$old" status --cluster "$D"
-
-check "that snapshot is removed" "$new" snapshot rm "$second/resting" old --yes
-check "du equals a walk" python3 "$lib/quota.py" sums "$new" "$second" "$second"
-mkdir "$second/limited"
-check "a quota is set while the old mount works" "$new" quota set "$second/limited" --size 1M
-refuse "it meets the limit" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/old" bs=1M count=2
-refuse "the mount from before the finish meets the limit" 1 'quota exceeded' dd if=/dev/zero of="$second/limited/large" bs=1M count=2
-
-check "the mount from before the finish reads a snapshot" sh -c "'$new' snapshot create '$second' first && grep kept '$second/.snap/first/old/file'"
-
-check "the power is cut after the finish, and the old release mounts again" lose_ends after "$old"
-check "P11: these logs go on" wait_for 30 logs_go_on after
+check "nothing is left to finish" says "already use the formats" "$new" upgrade finish --yes
 check "the workstation is switched on, and works" studio7 "$old"
-"$old" umount "$M"
-stop c2
-check "an old chunkserver is refused" bash -c "! '$old' dev start --dir '$D' c2 && grep 'too old for level $level; install' '$D/c2/log'"
-check "the new one starts again" eval '"$new" dev start --dir "$D" c2 && wait_for 60 is_whole'
-cairn=$new
-check "P11: no file is damaged" "$new" damage ls --cluster "$D"
-
 check "no chunk has moved" eval '[ "$(wc -l < "$work/copies")" -ge 200 ] && ! copies | comm -23 "$work/copies" - | grep . && ! grep -F slots.replace "$D"/m?/log'
 
+"$old" umount "$M"
 "$new" umount "$second"
+cairn=$new
 check "all stops" cluster_down
 cluster_up
-for name in rolled finished; do
-    check "$name: nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$M/$name" "$work/manifest.$name"
-done
+check "nothing that was fsynced is lost" python3 "$here/steady_load.py" --verify "$M/rolled" "$work/manifest.rolled"
 check "the metadata is sound" "$new" fsck --cluster "$D"
+
+# The last release has raised the level just now, so checkpoint and log begin at a level that this tree does not apply.
+. "$lib/archives.sh"
+unpack "$top/tests/golden/releases/0.8.1.tar.xz"
+check "the last release finishes an upgrade" eval '"$old" dev up --dir "$D" && wait_for 60 "$old" upgrade finish --yes'
+truncate -s 0 "$D"/m?/log
+has_checkpointed() { [ "$(grep -l checkpoint.done "$D"/m?/log | wc -l)" = 3 ]; }
+check "this tree follows at once, without a migration" eval 'roll "$new" m1 m2 m3 && ! grep meta.outdated "$D"/m?/log'
+check "R29: and writes checkpoints of its own" wait_for 30 has_checkpointed
+cluster_down
+rm -r "$D"/m[12]/data/database* "$D/m3/data"
+cluster_up
+check "so it can rebuild its databases" is_as_listed
+check "and an empty metaserver is sent no outdated entry" wait_for 30 has_three_voters

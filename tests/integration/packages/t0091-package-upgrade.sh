@@ -46,7 +46,7 @@ check "each goes back" roll "$last/packages"
 check "and runs the old release" runs "$last"
 check "each is upgraded again" roll "$packages"
 check "a client gets the new packages while it is mounted" put web1 "$packages"
-check "the servers finish the upgrade beside the old mounts" says n1 'can no longer be downgraded' cairn upgrade finish --yes
+check "the upgrade is finished beside the old mounts" says n1 'use the formats' cairn upgrade finish --yes
 touch "$work/stop"
 check "no call has failed" wait $load
 sed 's/^[^#]/# &/' "$work/load.out"

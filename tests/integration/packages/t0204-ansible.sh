@@ -156,7 +156,7 @@ check "a second upgrade changes nothing" is_idle upgrade.yml
 check "finishing needs a confirmation" refuses 'cannot go back' finish-upgrade.yml
 check "so far, the level is the old one" holds "s['level'] == $level"
 check "the upgrade is finished on request" play finish-upgrade.yml -e cairn_finish_upgrade=true
-check "the level has risen" holds "s['level'] > $level"
+check "the level is that of this tree" holds "s['level'] == $(grep -m1 -oP 'level_max = \K[0-9]+' "$top/common/base/level.c")"
 touch "$work/stop"
 check "no operation of the clients has failed" wait $load
 sed 's/^[^#]/# &/' "$work/load.out" "$work/times"
