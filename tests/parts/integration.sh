@@ -97,7 +97,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")
         programs+=" ${CAIRN_DEBS:+$(realpath "$CAIRN_DEBS"/*.deb | tr '\n' ' ')} ${DEBIAN_TREE:+$(realpath "$DEBIAN_TREE")/var/lib/dpkg/status}" ;;&
-    t0082-* | t0091-* | t0204-* | t0241-*)
+    t0082-* | t0091-* | t0204-*)
         needs+=" build/last" settings+=("CAIRN_LAST=${CAIRN_LAST:-$out/last}") programs+=" $(realpath -m "${CAIRN_LAST:-$out/last}")" ;;&
     t0076-*) needs+=" build/next" settings=("CAIRN_NEXT=${CAIRN_NEXT:-$out/next}") programs+=" ${CAIRN_NEXT:+$(realpath "$CAIRN_NEXT")}" ;;
     t0093-*) # it clones the commit, and not the files

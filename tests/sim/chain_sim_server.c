@@ -439,8 +439,7 @@ void server_reply(struct world *w, struct sim_event *e)
                                       .entry_count = e->result.entry_count,
                                       .end = e->result.end,
                                       .crcs = e->result.crcs,
-                                      .crc_count = e->result.crc_count,
-                                      .has_hashes = w->servers[e->peer].incarnation % 4 != 0};
+                                      .crc_count = e->result.crc_count};
             call_end(w, e->server, &done);
             return;
         }

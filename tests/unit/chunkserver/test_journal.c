@@ -79,7 +79,7 @@ static void set_up(void)
 static void set_up_with_journal(void)
 {
     set_up();
-    CHECK(store_raise_level(t.store, LEVEL_JOURNALS) == 0);
+    CHECK(store_raise_level(t.store, this_program.level_min) == 0);
     pass_a_minute();
 }
 
@@ -165,10 +165,10 @@ static void small_commit_takes_one_flush(void)
 static void journal_needs_level_and_space(void)
 {
     set_up();
-    CU_ASSERT_EQUAL(store_raise_level(t.store, LEVEL_JOURNALS - 1), 0);
+    CU_ASSERT_EQUAL(store_raise_level(t.store, this_program.level_min - 1), 0);
     pass_a_minute();
     CU_ASSERT_EQUAL(files_size(fixture_host(), JOURNAL), -1);
-    CU_ASSERT_EQUAL(store_raise_level(t.store, LEVEL_JOURNALS), 0);
+    CU_ASSERT_EQUAL(store_raise_level(t.store, this_program.level_min), 0);
     t.disk->foreign_bytes = disk_free_bytes(t.disk) - (4 << 20); /* only the reserve is free */
     pass_a_minute();
     CU_ASSERT_EQUAL(files_size(fixture_host(), JOURNAL), -1);

@@ -407,7 +407,7 @@ int journal_model_worker(const char *address)
     m->exists = true;
     m->calls_left = 0;
     m->has_stopped = store_failed(m->store, NULL) != 0 || !is_store_right(m, &info) ||
-                     store_raise_level(m->store, LEVEL_JOURNALS) != 0;
+                     store_raise_level(m->store, this_program.level_min) != 0;
     arm(m, world_one_in(4) ? CALLS_MAX / 10 : CALLS_MAX);
     for (unsigned i = 0; i < THREAD_COUNT; i++)
         CHECK(pthread_create(&threads[i], NULL, work, m) == 0);

@@ -237,14 +237,13 @@ static void older_copy_is_not_taken(void)
 
 /* ---- the holes of an adopted chunk ---- */
 
-static enum { WITNESS_HONEST, WITNESS_OF_LEVEL_5, WITNESS_WRONG } witness;
+static enum { WITNESS_HONEST, WITNESS_WRONG } witness;
 static uint32_t exported_bytes;
 
 typeof(adopt_export) __real_adopt_export, __wrap_adopt_export;
 
 int __wrap_adopt_export(struct store_action *a)
 {
-    a->item.skips_holes = a->item.skips_holes && witness != WITNESS_OF_LEVEL_5;
     int status = __real_adopt_export(a);
     exported_bytes += a->read.size;
     if (witness == WITNESS_WRONG)
@@ -298,15 +297,6 @@ static void adoption_skips_holes(void)
     CU_ASSERT_TRUE(exported_bytes < 2 * SPARSE_WRITES * SIZE);
 }
 
-static void older_witness_sends_holes(void)
-{
-    witness = WITNESS_OF_LEVEL_5;
-    lose_sparse_chunk();
-    expect_sparse_chunk();
-    CU_ASSERT_EQUAL(exported_bytes, SPARSE_SIZE);
-    witness = WITNESS_HONEST;
-}
-
 static void holes_behind_the_end_are_refused(void)
 {
     struct store_entry e;
@@ -324,7 +314,6 @@ static void holes_behind_the_end_are_refused(void)
     T(others_are_waited_for)           \
     T(older_copy_is_not_taken)         \
     T(adoption_skips_holes)            \
-    T(older_witness_sends_holes)       \
     T(holes_behind_the_end_are_refused)
 CU_TestInfo return_tests[] = {
 #define T(name) {#name, name},

@@ -164,8 +164,8 @@ static void ample(void)
     CU_ASSERT_TRUE(becomes_ample(false, t.target, enough, INODES));
 }
 
-/* D68: a mount of 0.8.0 would repeat any other error until its keep-alive starves. */
-static void unknown_space_is_a_final_error(void)
+/* D68: df waits until the space is known. */
+static void unknown_space_is_unavailable(void)
 {
     struct bytes body = {0};
     struct msg_meta_statfs_r space;
@@ -180,7 +180,7 @@ static void unknown_space_is_a_final_error(void)
     }
     pause_ms(6000);
     ENCODE(meta_statfs, &body, .inode = ROOT_INODE);
-    CU_ASSERT_EQUAL(ask(MSG_meta_statfs, &body)->status, -ERR_IO);
+    CU_ASSERT_EQUAL(ask(MSG_meta_statfs, &body)->status, -ERR_UNAVAILABLE);
     struct answer *answer = ask(MSG_meta_statfs, &(struct bytes){0}); /* as a reservation does */
     CU_ASSERT_FATAL(answer->status == 0 && DECODE(meta_statfs_r, answer, &space) == 0);
     CU_ASSERT(space.rooms.size > 0 && load_u64(space.rooms.data) == ROOM_UNKNOWN);
@@ -228,5 +228,5 @@ CU_TestInfo daemon_space_tests[] = {
     {"outlives_a_full_disk_that_copies_on_write", outlives_a_full_disk_that_copies_on_write},
     {"refuses_what_grows", refuses_what_grows},
     {"ample", ample},
-    {"unknown_space_is_a_final_error", unknown_space_is_a_final_error},
+    {"unknown_space_is_unavailable", unknown_space_is_unavailable},
     CU_TEST_INFO_NULL};

@@ -261,7 +261,7 @@ static void checkpoints_of_members(void)
     health_judge_member(&said, false, &r);
     said.checkpoint_age_ms = UINT64_MAX;
     health_judge_member(&said, false, &r);
-    said.checkpoint_age_ms = 2 * 600000 + 60001;
+    said.checkpoint_age_ms = said.checkpoint_lag_ms = 2 * 600000 + 60001;
     said.checkpoint_index = 9;
     health_judge_member(&said, false, &r);
     CU_ASSERT_EQUAL(r.health, HEALTH_OK);

@@ -7,8 +7,9 @@
 #include "common/base/banned.h"
 
 enum { RUN = 64 * BLOCK_SIZE, LARGE = 4096, SMALL = 65, SECOND = 20 /* ticks */ };
-static uint32_t own_crcs[LARGE], peer_crcs[LARGE];
-static uint64_t sent; /* bytes of copies, since the last time it was set to 0 */
+static uint32_t own_crcs[LARGE];
+static const uint32_t peer_crcs[LARGE]; /* holes, so all is sent without a comparison */
+static uint64_t sent;                   /* bytes of copies, since the last time it was set to 0 */
 static uint64_t sent_of_b;
 static unsigned alone; /* runs beside which there was no other */
 static bool is_hurried;
@@ -78,10 +79,8 @@ static void start(void)
     core_start_with(&options);
     step(&(struct chain_event){.kind = CHAIN_EVENT_PACE, .u.pace.hurry = is_hurried});
     sent = sent_of_b = alone = 0;
-    for (unsigned i = 0; i < LARGE; i++) {
+    for (unsigned i = 0; i < LARGE; i++)
         own_crcs[i] = 1;
-        peer_crcs[i] = 2;
-    }
 }
 
 /* After a view with a member to fill: chunk a with so many blocks to copy, and b when it has any.

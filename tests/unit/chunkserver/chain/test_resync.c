@@ -16,7 +16,7 @@ static void begin(struct chain_work *ret_own, struct chain_work *ret_peer)
 /* Chunk a has a hole and a block, and is about to be copied. */
 static struct chain_work begin_copy(void)
 {
-    static const uint32_t own_crcs[] = {0, 12}, peer_crcs[] = {0, 99, 13};
+    static const uint32_t own_crcs[] = {0, 12}, peer_crcs[] = {0, 0, 13};
     struct chain_inventory mine = {chunk_a, {1, 4}, false, 0}, theirs = {chunk_a, {1, 2}, false, 0};
     struct chain_work own, peer;
     begin(&own, &peer);
@@ -119,6 +119,7 @@ static void equal_crcs_prove_nothing(void)
     peer = work_at(CHAIN_WORK_RESYNC_CRCS, 0);
     crcs_known(own.id, crcs, 3);
     crcs_known(peer.id, crcs, 3);
+    done(work_at(CHAIN_WORK_RESYNC_COMPARE, 0).id, 0); /* no block is equal */
     struct chain_work copy = work_at(CHAIN_WORK_RESYNC_COPY, 0);
     CU_ASSERT_EQUAL(copy.offset, 0);
     CU_ASSERT_EQUAL(copy.length, 3 * BLOCK_SIZE);

@@ -2,6 +2,7 @@
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/state.h"
+#include "metaserver/migrate/replay.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
 #define ROOT caller_of(&m, 0, 0)
@@ -112,22 +113,53 @@ static void begin(void)
     begin_single(CODE);
 }
 
-/* As in a cluster whose leader runs release 0.8: parts have their chunk's own id. */
-static void begin_at_level_7(void)
+/* ---- the commands that only a migration applies, from the log of an earlier release ---- */
+
+#define RETIRED(name)                                      \
+    static int run_##name(struct op *o, struct slice body) \
+    {                                                      \
+        struct msg_##name command;                         \
+        CHECK(decode_##name(body, &command) == 0);         \
+        return replay_##name(o, &command);                 \
+    }
+RETIRED(cold_seal)
+RETIRED(cold_commit)
+RETIRED(cold_abort)
+RETIRED(chunk_copy_begin)
+RETIRED(chunk_copy_end)
+RETIRED(chunk_copy_abort)
+
+/* Applies m.body as the next entry. */
+static int replay(op_fn *run)
+{
+    struct fs_command command = {.time_ns = m.now_ns, .body = bytes_slice(&m.body)};
+    CHECK(fs_begin_batch(m.fs) == 0 && fs_skip(m.fs, ++m.index, m.term) == 0);
+    fs_execute(m.fs, &command, run, &m.result);
+    CHECK(fs_commit_batch(m.fs) == 0 && fs_view_renew(m.view) == 0);
+    return m.result.status;
+}
+
+#define REPLAY(name, ...)                                                             \
+    (bytes_clear(&m.body), encode_##name(&m.body, &(struct msg_##name){__VA_ARGS__}), \
+     replay(run_##name))
+
+/* As release 0.8 has encoded a chunk: its parts have the chunk's own id. */
+static void begin_with_own_id(void)
 {
     begin();
     CU_ASSERT_EQUAL(APPLY(&m, bundle_abort, single.inode), 0);
     struct rec_garbage_ref done = {.seq = m.fs->state.garbage_next - 1};
     CU_ASSERT_EQUAL(APPLY(&m, garbage_done, .rows = {.count = 1, .items = &done}), 0);
-    m.fs->state.level = m.fs->state.history.client_level = 7;
     single = id;
-    CU_ASSERT_EQUAL(APPLY(&m, cold_seal, job, file, 0, inode().data_version, CODE), 0);
+    CU_ASSERT_EQUAL(REPLAY(cold_seal, job, file, 0, inode().data_version, CODE), 0);
 }
 
-static int commit_at_level_7(uint64_t garbage)
+static int commit_with_own_id(uint64_t garbage)
 {
-    return APPLY(&m, cold_commit, job, id, cold(), 0, shard()->epoch, garbage);
+    return REPLAY(cold_commit, job, id, cold(), 0, shard()->epoch, garbage);
 }
+
+/* ---- tests ---- */
 
 static void begin_cold(void)
 {
@@ -172,8 +204,8 @@ static void a_commit_needs_the_part_builders_in_sync(void)
 
 static void a_copy_of_deleted_replicas_does_not_count(void)
 {
-    begin_at_level_7();
-    CU_ASSERT_EQUAL(commit_at_level_7(0), 0);
+    begin_with_own_id();
+    CU_ASSERT_EQUAL(commit_with_own_id(0), 0);
     for (unsigned was_cold = 0; was_cold < 2; was_cold++) {
         CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
         uint32_t copy = inode().chunk_generation;
@@ -215,29 +247,25 @@ static void a_copy_of_a_packed_chunk_does_not_count(void)
 static void no_commit_beside_a_delete(void)
 {
     struct sealed row;
-    begin_at_level_7();
-    CU_ASSERT_EQUAL(APPLY(&m, cold_abort, id, CODE), 0);
+    begin_with_own_id();
+    CU_ASSERT_EQUAL(REPLAY(cold_abort, id, CODE), 0);
     CU_ASSERT_TRUE(fs_sealed(m.view, &id, &row) && garbage_count() == 1);
     machine_check(&m);
-    CU_ASSERT_EQUAL(commit_at_level_7(row.garbage), -ERR_STALE);
+    CU_ASSERT_EQUAL(commit_with_own_id(row.garbage), -ERR_STALE);
     struct rec_garbage_ref done = {.seq = row.garbage - 1};
     CU_ASSERT_EQUAL(APPLY(&m, garbage_done, .rows = {.count = 1, .items = &done}), 0);
-    CU_ASSERT_EQUAL(commit_at_level_7(0), -ERR_STALE);
-    CU_ASSERT_EQUAL(commit_at_level_7(row.garbage), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, cold_abort, id, CODE), 0); /* too late */
-    CU_ASSERT_EQUAL(garbage_count(), 1);                 /* the replicas */
+    CU_ASSERT_EQUAL(commit_with_own_id(0), -ERR_STALE);
+    CU_ASSERT_EQUAL(commit_with_own_id(row.garbage), 0);
+    CU_ASSERT_EQUAL(REPLAY(cold_abort, id, CODE), 0); /* too late */
+    CU_ASSERT_EQUAL(garbage_count(), 1);              /* the replicas */
     end();
 }
 
-static void a_chunk_of_level_7_moves_into_a_single(void)
+static void an_old_cold_chunk_moves_into_a_single(void)
 {
-    begin_at_level_7();
+    begin_with_own_id();
     struct rec_member from_replicas = member_now();
-    CU_ASSERT_EQUAL(commit_at_level_7(0), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, bundle_begin, .layout = 1, .code = CODE, .is_single = 1),
-                    -ERR_INVALID);
-    m.fs->state.level = m.fs->state.history.client_level = LEVEL_SINGLES;
-    CU_ASSERT_EQUAL(APPLY(&m, cold_seal, job, file, 0, 0, CODE), -ERR_REFUSED);
+    CU_ASSERT_EQUAL(commit_with_own_id(0), 0);
     begin_single(CODE);
     CU_ASSERT(commit_as(from_replicas, CODE, shard()->epoch) == 0 && bundle_of_chunk() == 0);
     begin_single(CODE);
@@ -295,16 +323,16 @@ static void a_copy_of_another_place_does_not_count(void)
 /* A writer has begun its own copy-on-write meanwhile. */
 static void a_writer_voids_the_leaders_copy(void)
 {
-    begin_at_level_7();
-    CU_ASSERT_EQUAL(commit_at_level_7(0), 0);
+    begin_with_own_id();
+    CU_ASSERT_EQUAL(commit_with_own_id(0), 0);
     for (unsigned has_writer = 2; has_writer-- > 0;) {
         struct chunk_id copy = {file, 0, inode().chunk_generation + 1};
-        CU_ASSERT_EQUAL(APPLY(&m, chunk_copy_begin, job, file, 0, copy.generation), 0);
+        CU_ASSERT_EQUAL(REPLAY(chunk_copy_begin, job, file, 0, copy.generation), 0);
         if (has_writer)
             CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
-        CU_ASSERT_EQUAL(APPLY(&m, chunk_copy_end, job, copy, file, inode().data_version),
+        CU_ASSERT_EQUAL(REPLAY(chunk_copy_end, job, copy, file, inode().data_version),
                         has_writer ? -ERR_FILE_OPEN : 0);
-        CU_ASSERT_EQUAL(APPLY(&m, chunk_copy_abort, copy, 1), 0);
+        CU_ASSERT_EQUAL(REPLAY(chunk_copy_abort, copy, 1), 0);
         CU_ASSERT_EQUAL(inode().first.generation, has_writer ? id.generation : copy.generation);
     }
     end();
@@ -401,7 +429,7 @@ static void only_a_draft_may_become_a_bundle(void)
     T(a_copy_of_deleted_replicas_does_not_count)        \
     T(a_copy_of_a_packed_chunk_does_not_count)          \
     T(no_commit_beside_a_delete)                        \
-    T(a_chunk_of_level_7_moves_into_a_single)           \
+    T(an_old_cold_chunk_moves_into_a_single)            \
     T(a_member_moves_only_from_the_place_that_was_read) \
     T(a_trim_keeps_all_that_the_file_shows)             \
     T(a_copy_of_another_place_does_not_count)           \

@@ -480,21 +480,6 @@ static void policy_is_kept_and_bounded(void)
     CU_ASSERT_EQUAL(APPLY(&m, config_set, S("downout"), S("1s")), -ERR_NO_ENTRY);
     CU_ASSERT_EQUAL(APPLY(&m, config_set, S("background_bandwidth"), S("")), 0);
     CU_ASSERT_EQUAL(fs_config(m.fs, CONFIG_background_bandwidth), 0);
-    stop();
-}
-
-/* Beside an old metaserver, a new one must refuse the same texts, or their states would differ. */
-static void new_spellings_wait_for_their_level(void)
-{
-    start(0);
-    uint16_t level = m.fs->state.level;
-    m.fs->state.level = 7;
-    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("2w")), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("0")), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("audit_size"), S("16m")), -ERR_CONFIG);
-    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("audit_size"), S("16 MiB")), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("forever")), 0);
-    m.fs->state.level = level;
     CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("2w")), 0);
     CU_ASSERT_EQUAL(fs_config(m.fs, CONFIG_trash_keep), 14 * 86400000);
     stop();
@@ -569,7 +554,6 @@ static void each_gateway_has_one_note(void)
     T(maintenance)                             \
     T(a_restart_keeps_everything)              \
     T(jobs_are_bounded)                        \
-    T(new_spellings_wait_for_their_level)      \
     T(a_note_replaces_the_last_of_its_kind)    \
     T(policy_is_kept_and_bounded)
 

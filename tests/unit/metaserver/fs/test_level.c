@@ -57,14 +57,15 @@ static void old_log_stops_the_program(void)
     machine_stop(&m);
 }
 
-static void expect_refusal(const char *advice)
+static void expect_refusal(void)
 {
     struct err_text why = {""};
     struct fs *again;
     CHECK(fs_commit_batch(m.fs) == 0);
     CU_ASSERT_EQUAL_FATAL(fs_open(m.fs->kv, &again), -ERR_VERSION);
     fs_explain_version(m.fs->kv, &why);
-    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, advice));
+    CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "cairn upgrade finish"));
+    CU_ASSERT_TRUE(fs_is_outdated(m.fs->kv));
     CHECK(fs_begin_batch(m.fs) == 0);
 }
 
@@ -72,14 +73,12 @@ static void old_states_are_refused(void)
 {
     begin();
     CHECK(fs_begin_batch(m.fs) == 0);
-    m.fs->state.history.client_level = 5;
-    expect_refusal("client level 5; use Cairn 0.8.1 until `cairn upgrade finish`");
-    m.fs->state.level = 6;
-    expect_refusal("for level 6; use Cairn 0.8.1 until `cairn upgrade finish`");
-    m.fs->state.level = 4;
-    expect_refusal("for level 4; use Cairn 0.6.1 and then 0.8.1 until `cairn upgrade finish`");
-    m.fs->state.level = 2;
-    expect_refusal("for level 2; use Cairn 0.4.0, 0.6.1 and then 0.8.1 until");
+    m.fs->state.history.client_level = (uint16_t)(level_for_clients(this_program.level_min) - 1);
+    expect_refusal();
+    m.fs->state.history.client_level++;
+    while (--m.fs->state.level > 0)
+        if (m.fs->state.level < this_program.level_min)
+            expect_refusal();
     machine_stop(&m);
 }
 

@@ -198,7 +198,7 @@ static struct wire_caller forgetful(uint32_t uid)
     return caller;
 }
 
-/* The state that the release before leaves if it has only just reached level 7. */
+/* The state after the migration of metadata that had no counts of owners. */
 static void forget_the_count(void)
 {
     CHECK(fs_begin_batch(m.fs) == 0);
@@ -218,7 +218,8 @@ static void an_upgrade_counts_while_files_change(void)
     uint8_t holder[8];
     prng_init(&prng, 1);
     machine_start(&m, kv_mem_create());
-    CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .copies = 2, .shard_count = 8, .level = 7), 0);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, cluster_init, .copies = 2, .shard_count = 8, .level = this_program.level_max), 0);
     forget_the_count();
     CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{1}}), 0);
     m.session = load_u64(m.result.body.data);
@@ -275,7 +276,8 @@ static void remove_node(uint8_t number)
 static void pods_have_only_the_limits_of_their_export(void)
 {
     machine_start(&m, kv_mem_create());
-    CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .copies = 2, .shard_count = 8, .level = 7), 0);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, cluster_init, .copies = 2, .shard_count = 8, .level = this_program.level_max), 0);
     CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{1}}), 0);
     m.session = load_u64(m.result.body.data);
     add_node(1, "a");
@@ -284,10 +286,6 @@ static void pods_have_only_the_limits_of_their_export(void)
     file = machine_make(&m, AS_ANN, dir, "file", S_IFREG | 0666);
     CU_ASSERT_EQUAL(set_limit(USER(OWNER_DEFAULT), 1000, 0, true), 0);
     CU_ASSERT_EQUAL(set_limit(GROUP(STAFF), 2000, 0, false), 0);
-    CU_ASSERT_EQUAL(resize(file, 1001), -ERR_QUOTA); /* as on a metaserver of level 7 */
-    CU_ASSERT_EQUAL(export_usage_get(m.view, export_of(dir)).volume_keys, 0);
-    for (unsigned repeats = 0; repeats < 2; repeats++)
-        CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_POD_USERS), 0);
     CU_ASSERT_EQUAL(resize(file, 3000), 0);
     CU_ASSERT_EQUAL(owner_limit_in_force(m.view, USER(ANN)).limit.bytes, 1000);
     uint64_t of_export = owner_of(export_of(dir), OWNER_USER, OWNER_DEFAULT);

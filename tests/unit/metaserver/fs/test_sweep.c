@@ -1,5 +1,6 @@
 /* What the removal of a snapshot visits. machine_check compares the lists with the saved rows. */
 #include "metaserver/fs/leftover.h"
+#include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 enum { FILES = 3 * LEFTOVER_ROWS };
@@ -8,10 +9,11 @@ static struct machine m;
 
 #define ROOT caller_of(&m, 0, 0)
 
-static void begin(uint16_t level)
+static void begin(void)
 {
     machine_start(&m, kv_mem_create());
-    CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .copies = 1, .shard_count = 8, .level = level), 0);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, cluster_init, .copies = 1, .shard_count = 8, .level = this_program.level_max), 0);
     CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{1}}), 0);
     m.session = load_u64(m.result.body.data);
 }
@@ -55,7 +57,7 @@ static bool has_rows(enum table table)
 
 static void a_removal_costs_only_its_own_rows(void)
 {
-    begin(LEVEL_READERS);
+    begin();
     uint64_t home = machine_make(&m, ROOT, ROOT_INODE, "home", S_IFDIR | 0755);
     uint64_t other = machine_make(&m, ROOT, ROOT_INODE, "other", S_IFDIR | 0755);
     uint64_t monthly = take(home, "monthly");
@@ -70,19 +72,34 @@ static void a_removal_costs_only_its_own_rows(void)
     machine_stop(&m);
 }
 
-/* The level rises in the middle of a sweep, and a snapshot goes while the lists are made. */
-static void an_upgrade_makes_the_lists(void)
+/* Leaves the state that a migration makes of metadata without lists. */
+static void forget_the_lists(void)
+{
+    struct slice key, value;
+    CHECK(fs_begin_batch(m.fs) == 0);
+    while (row_seek(&m.fs->writer, key_of_table(TABLE_READERS), 1, &key, &value) == 0) {
+        struct row_key row = key_of_table(TABLE_READERS);
+        key_add(&row, slice_of(key.data + 1, key.size - 1));
+        row_remove(m.fs, row);
+    }
+    history_make_lists(m.fs);
+    CHECK(fs_commit_batch(m.fs) == 0 && fs_view_renew(m.view) == 0);
+}
+
+/* The migration comes in the middle of a sweep, and a snapshot goes while the lists are made. */
+static void a_migration_makes_the_lists(void)
 {
     uint64_t snapshots[3];
-    begin(LEVEL_READERS - 1);
+    begin();
     for (unsigned i = 0; i < 3; i++) {
         snapshots[i] = take(ROOT_INODE, (const char[]){(char)('a' + i), '\0'});
         make_files(ROOT_INODE, (char)('a' + i), FILES);
     }
+    forget_the_lists(); /* so the next sweep passes over all rows, as that of release 0.8 does */
     CU_ASSERT_EQUAL(APPLY(&m, snapshot_remove, snapshots[1]), 0);
     CU_ASSERT_EQUAL(APPLY(&m, sweep, 0), 0);
+    forget_the_lists();
     CU_ASSERT_FALSE(has_rows(TABLE_READERS));
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_READERS), 0);
     for (unsigned i = 0; i < 14; i++)
         CU_ASSERT_EQUAL(APPLY(&m, sweep, 0), 0);
     CU_ASSERT(fs_has_leftovers(m.view));
@@ -94,6 +111,6 @@ static void an_upgrade_makes_the_lists(void)
 
 CU_TestInfo sweep_tests[] = {
     {"a_removal_costs_only_its_own_rows", a_removal_costs_only_its_own_rows},
-    {"an_upgrade_makes_the_lists", an_upgrade_makes_the_lists},
+    {"a_migration_makes_the_lists", a_migration_makes_the_lists},
     CU_TEST_INFO_NULL,
 };
