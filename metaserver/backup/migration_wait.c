@@ -89,8 +89,8 @@ static void dispatch(void *arg, struct rpc_request *take_request)
     else if (is_server && take_request->code == MSG_meta_migrate)
         begin_migration(w, take_request);
     else
-        rpc_reply_error(take_request, -ERR_NOT_LEADER, 
-"its metadata is outdated; on a server, run: cairn upgrade finish", "");
+        rpc_reply_error(take_request, -ERR_NOT_LEADER,
+                        "its metadata is outdated; on a server, run: cairn upgrade finish", "");
 }
 
 int migration_await(struct metaserver *m, struct service *service, struct err_text *why)

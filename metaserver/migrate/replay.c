@@ -84,13 +84,6 @@ static int replay_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
     return op_snapshot_take(o, &take);
 }
 
-/* The program has then copied the file instead. */
-static int replay_meta_rename(struct op *o, const struct msg_meta_rename *m)
-{
-    return quota_check_border(o->view, m->parent, m->new_parent) != 0 ? -ERR_CROSS_DEVICE
-                                                                      : op_meta_rename(o, m);
-}
-
 static int replay_cluster_init(struct op *o, const struct msg_cluster_init *m)
 {
     struct msg_cluster_init init = *m;
@@ -98,25 +91,24 @@ static int replay_cluster_init(struct op *o, const struct msg_cluster_init *m)
     return op_cluster_init(o, &init);
 }
 
-/* OLD(command, level, client level): below either of the two, replay_COMMAND applies it. */
-#define OLD_EFFECTS(OLD)        \
-    OLD(meta_setattr, 3, 0)     \
-    OLD(quota_change, 4, 0)     \
-    OLD(shards_form, 6, 0)      \
-    OLD(meta_clone, 6, 0)       \
-    OLD(target_goodbye, 8, 0)   \
-    OLD(meta_cow, 8, 0)         \
-    OLD(snapshot_take, 8, 0)    \
-    OLD(meta_rename, 0, 8)      \
-    OLD(cold_seal, 8, 0)        \
-    OLD(cold_commit, 8, 0)      \
-    OLD(cold_abort, 8, 0)       \
-    OLD(chunk_copy_begin, 8, 0) \
-    OLD(chunk_copy_end, 8, 0)   \
-    OLD(chunk_copy_abort, 8, 0) \
-    OLD(cluster_init, 1, 0)
+/* OLD(command, level): below that level, replay_COMMAND applies it. */
+#define OLD_EFFECTS(OLD)     \
+    OLD(meta_setattr, 3)     \
+    OLD(quota_change, 4)     \
+    OLD(shards_form, 6)      \
+    OLD(meta_clone, 6)       \
+    OLD(target_goodbye, 8)   \
+    OLD(meta_cow, 8)         \
+    OLD(snapshot_take, 8)    \
+    OLD(cold_seal, 8)        \
+    OLD(cold_commit, 8)      \
+    OLD(cold_abort, 8)       \
+    OLD(chunk_copy_begin, 8) \
+    OLD(chunk_copy_end, 8)   \
+    OLD(chunk_copy_abort, 8) \
+    OLD(cluster_init, 1)
 
-#define DECODE(name, ...)                                  \
+#define DECODE(name, level)                                \
     static int run_##name(struct op *o, struct slice body) \
     {                                                      \
         struct msg_##name m;                               \
@@ -126,10 +118,10 @@ static int replay_cluster_init(struct op *o, const struct msg_cluster_init *m)
 OLD_EFFECTS(DECODE)
 
 static const struct old_effect {
-    uint16_t code, level, client_level;
+    uint16_t code, level;
     op_fn *run;
 } old_effects[] = {
-#define ROW(name, level, client_level) {MSG_##name, level, client_level, run_##name},
+#define ROW(name, level) {MSG_##name, level, run_##name},
     OLD_EFFECTS(ROW)};
 
 /* nullptr if today's command has the effect that it had then. */
@@ -137,7 +129,7 @@ static op_fn *old_effect_of(const struct migration *g, uint16_t code)
 {
     for (size_t i = 0; i < sizeof old_effects / sizeof *old_effects; i++) {
         const struct old_effect *e = &old_effects[i];
-        if (e->code == code && (g->level < e->level || g->client_level < e->client_level))
+        if (e->code == code && g->level < e->level)
             return e->run;
     }
     return nullptr;

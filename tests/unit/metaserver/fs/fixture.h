@@ -59,6 +59,6 @@ extern CU_TestInfo acl_tests[], block_tests[], check_tests[], class_tests[], col
     leftover_tests[], level_tests[], lock_tests[], many_tests[], operation_tests[], put_tests[],
     quota_tests[], restore_tests[], snap_dir_tests[], snapshot_tests[], space_tests[],
     state_tests[], sums_tests[], sweep_tests[], trash_tests[], xattr_tests[], unflushed_tests[],
-    owner_tests[], audit_tests[];
+    owner_tests[], audit_tests[], migrate_tests[];
 
 #endif

@@ -34,6 +34,7 @@ int main(int argc, char **argv)
                              {"fs/lmdb", NULL, NULL, NULL, NULL, lmdb_tests},
                              {"fs/dead", NULL, NULL, NULL, NULL, dead_tests},
                              {"fs/restore", NULL, NULL, NULL, NULL, restore_tests},
+                             {"fs/migrate", NULL, NULL, NULL, NULL, migrate_tests},
                              {"fs/dump", NULL, NULL, NULL, NULL, dump_tests},
                              {"fs/trash", NULL, NULL, NULL, NULL, trash_tests},
                              {"fs/acl", NULL, NULL, NULL, NULL, acl_tests},
