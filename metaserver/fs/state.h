@@ -77,7 +77,15 @@ struct fs_state {
     uint32_t owner_limit_count;
     struct audit_state audit;
     struct layout_set layouts_used; /* stored as the LAYOUTS rows */
+    bool has_no_exemptions;         /* not stored; see view_has_exemptions */
 };
+
+/* False if the limits of quotas and of depth hold for everyone, also for volumes, gateways and
+ * standbys. Only metaserver/migrate asks for that, so that a refused command stays refused. */
+static inline bool view_has_exemptions(const struct fs_view *v)
+{
+    return !v->state || !v->state->has_no_exemptions;
+}
 
 /* The cache of the JOBS rows. */
 struct job_list {

@@ -4,6 +4,9 @@
  * another effect, the table `old_effects` restores the old one. The table leaves out what no later
  * entry, client or disk depends on, such as replies, times and statistics.
  *
+ * The log also holds commands that were refused, and each must be refused again. A create would
+ * otherwise take an inode number, and all later files would get the chunks of another.
+ *
  * The state hash cannot confirm the result, because the rows have other forms. But some newer
  * limits refuse what an old level has accepted, and has_diverged notices that. */
 #include "metaserver/migrate/replay.h"
@@ -84,6 +87,12 @@ static int replay_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
     return op_snapshot_take(o, &take);
 }
 
+/* Each tree of a standby has needed a lane of its own. */
+static int replay_mirror_export(struct op *o, const struct msg_mirror_export *m)
+{
+    return o->fs->state.history.lanes == UINT64_MAX ? -ERR_RANGE : op_mirror_export(o, m);
+}
+
 static int replay_cluster_init(struct op *o, const struct msg_cluster_init *m)
 {
     struct msg_cluster_init init = *m;
@@ -99,6 +108,7 @@ static int replay_cluster_init(struct op *o, const struct msg_cluster_init *m)
     OLD(meta_clone, 6)       \
     OLD(target_goodbye, 8)   \
     OLD(meta_cow, 8)         \
+    OLD(mirror_export, 8)    \
     OLD(snapshot_take, 8)    \
     OLD(cold_seal, 8)        \
     OLD(cold_commit, 8)      \
@@ -174,9 +184,11 @@ static void execute(const struct migration *g, const struct fs_command *c, struc
     op_fn *run = old_effect_of(g, c->code);
     if (g->level < 2) /* there was no trash, so the chunks of a removed file are gone */
         fs->config.values[CONFIG_trash_keep] = (struct config_value){0, "0"};
+    fs->state.has_no_exemptions = g->level < 8;
     fs_execute(fs, c, run, ret);
     if (g->level < 3)
         finish_work(fs, c, run, ret);
+    fs->state.has_no_exemptions = false;
     if (g->client_level < 4) /* no fsync would clear a tail, so a power cut could cut synced data */
         run_beside(fs, c, run_forget_unflushed);
     if (g->level < 4)
@@ -223,10 +235,24 @@ static int follow_raise(struct migration *g, struct slice body)
     return 0;
 }
 
+/* True for a command that its level has refused for a reason that is gone. Clones and snapshots
+ * needed clients of level 3. And any new session, also outside its scope, has spoiled a pause. */
+static bool was_refused(const struct migration *g, const struct fs_command *c)
+{
+    struct msg_snapshot_take take;
+    struct fs_session newer;
+    if (c->code == MSG_meta_clone || c->code == MSG_snapshot_schedule)
+        return g->client_level < 3;
+    if (c->code != MSG_snapshot_take || g->level >= 4)
+        return false;
+    return g->client_level < 3 || (decode_snapshot_take(c->body, &take) == 0 &&
+                                   fs_next_session(&g->fs->writer, take.session_last, &newer) == 0);
+}
+
 static int replay_command(struct migration *g, const struct fs_command *c)
 {
     struct fs_result result;
-    if (c->code == MSG_state_hash || c->code == MSG_sums_count)
+    if (c->code == MSG_state_hash || c->code == MSG_sums_count || was_refused(g, c))
         return 0;
     if (c->code == MSG_level_raise)
         return follow_raise(g, c->body);

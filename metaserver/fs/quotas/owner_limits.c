@@ -54,7 +54,7 @@ static void limit_put(struct fs *fs, uint64_t owner, const struct owner_limit *r
 static enum export_users users_of_export(struct fs_view *v, uint16_t export_id)
 {
     bool has_volumes = export_id != 0 && export_usage_get(v, export_id).volume_keys != 0;
-    return has_volumes ? EXPORT_USERS_PODS : EXPORT_USERS_PEOPLE;
+    return has_volumes && view_has_exemptions(v) ? EXPORT_USERS_PODS : EXPORT_USERS_PEOPLE;
 }
 
 struct owner_limit owner_limit_in_force(struct fs_view *v, uint64_t owner)

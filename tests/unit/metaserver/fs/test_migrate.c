@@ -115,6 +115,23 @@ static void level_5_raised_no_epochs(void)
     CU_ASSERT(epochs[0] < 1000 && epochs[1] > 1000);
 }
 
+/* An accepted create would take the inode number of the next file. */
+static void level_7_exempted_nobody(void)
+{
+    for (uint16_t level = 7; level <= 8; level++) {
+        begin();
+        uint64_t home = machine_make(&m, ROOT, ROOT_INODE, ".gateway", S_IFDIR | 0755);
+        machine_make(&m, ROOT, home, "first", S_IFREG | 0644);
+        CU_ASSERT_EQUAL(APPLY(&m, quota_change, .dir = home, .files = 1, .path = S("/.gateway"),
+                              .is_paused = 1, .session_last = m.session),
+                        0);
+        uint64_t next = m.fs->state.inode_next;
+        CU_ASSERT_EQUAL(REPLAY(level, meta_mkdir, ROOT, home, S("second"), 0755), 0);
+        CU_ASSERT_EQUAL(m.fs->state.inode_next > next, level == 8);
+        end();
+    }
+}
+
 static void stops_if_a_newer_limit_refuses(void)
 {
     begin();
@@ -139,5 +156,6 @@ CU_TestInfo migrate_tests[] = {{"level_1_had_no_trash", level_1_had_no_trash},
                                {"level_2_left_no_work", level_2_left_no_work},
                                {"client_level_3_had_no_tails", client_level_3_had_no_tails},
                                {"level_5_raised_no_epochs", level_5_raised_no_epochs},
+                               {"level_7_exempted_nobody", level_7_exempted_nobody},
                                {"stops_if_a_newer_limit_refuses", stops_if_a_newer_limit_refuses},
                                CU_TEST_INFO_NULL};
