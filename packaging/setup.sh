@@ -46,7 +46,8 @@ add)
     ;;
 restart)
     if runs_systemd; then systemctl try-restart $daemons; else echo "systemd is not running, so restart the Cairn daemons manually."; fi
-    "@sbindir@/cairn-mount" --replace || true
+    # A mount that the cluster refuses may never answer.
+    timeout 120 "@sbindir@/cairn-mount" --replace || true
     ;;
 remove)
     timers="$timers cairn-offsite.timer" daemons="cairn-gateway.service $daemons"
