@@ -360,7 +360,7 @@ static int open_directory(struct metaserver *m, struct service *service, struct 
             status = meta_open(m, why);
         if (!m->is_outdated)
             return status;
-        status = migration_await(m, service, why);
+        status = migration_await(m, service, bootstrap_on_request, why);
         meta_close(m, false);
         if (status != 0)
             return status;

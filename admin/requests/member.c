@@ -273,6 +273,8 @@ int members_fetch_at(const struct client_cluster *named, struct members *ret_mem
             continue;
         }
         best = 0;
+        if (said.metas.count == 0) /* it has not joined yet */
+            continue;
         members_release(ret_members);
         *ret_members = (struct members){.key = named->key};
         ask_all(ret_members, &said);

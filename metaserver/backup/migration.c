@@ -114,7 +114,8 @@ static int replay_log(const struct successor *s, struct migration *g, struct err
         if (status == -ERR_REFUSED)
             return err_set(ERR_REFUSED, why,
                            "log entry %llu would have another effect in this release. Start the "
-                           "earlier release again, and run: cairn meta checkpoint",
+                           "earlier release again, and run for each metaserver: cairn meta "
+                           "checkpoint --node NAME",
                            (unsigned long long)e->index);
         if (status != 0)
             return status;
@@ -158,8 +159,12 @@ static int convert_state(struct successor *s, struct err_text *why)
     struct checkpoint_id none = {};
     int count = checkpoint_store_list(old->checkpoints, infos);
     int status = failed(count < 0 ? count : -ERR_CORRUPT, old, why);
-    if (meta_may_trust_database(old))
+    if (meta_may_trust_database(old)) {
+        /* Damage in it removes the old mark, and restarts the process. The next try then takes a
+         * checkpoint. */
+        meta_restart_by_damage(true);
         status = convert_base(s, copy_database, none, why);
+    }
     /* A log that the newest checkpoint overrules must not continue an older one. */
     int usable = s->survey.is_overruled && count > 1 ? 1 : count;
     for (int i = 0; i < usable && another_base_may_help(status); i++)

@@ -27,8 +27,9 @@ typedef int migration_finish_fn(struct metaserver *next, struct err_text *why);
 
 /* Runs the loop, and serves `cairn upgrade finish` until a migration has ended, well or
  * badly. The caller then opens the directory again. `why` comes with the refusal of meta_open.
- * -ERR_CANCELLED: the loop was stopped before. */
+ * `on_member_state` answers a member with a new directory. -ERR_CANCELLED: the loop was stopped
+ * before. */
 [[nodiscard]] int migration_await(struct metaserver *m, struct service *service,
-                                  struct err_text *why);
+                                  meta_request_fn *on_member_state, struct err_text *why);
 
 #endif

@@ -16,6 +16,7 @@ struct waiting {
     struct work work;
     struct metaserver *m;
     struct log_survey survey;
+    meta_request_fn *on_member_state;
     struct work_pool *pool;
     struct rpc_request *request; /* whose migration runs; nullptr = none */
     struct msg_meta_migrate order;
@@ -86,6 +87,8 @@ static void dispatch(void *arg, struct rpc_request *take_request)
     bool is_server = !take_request->remote->has_client_key;
     if (is_server && take_request->code == MSG_meta_member)
         answer_member(w, take_request);
+    else if (is_server && take_request->code == MSG_member_state)
+        w->on_member_state(w->m, take_request);
     else if (is_server && take_request->code == MSG_meta_migrate)
         begin_migration(w, take_request);
     else
@@ -93,10 +96,12 @@ static void dispatch(void *arg, struct rpc_request *take_request)
                         "its metadata is outdated; on a server, run: cairn upgrade finish", "");
 }
 
-int migration_await(struct metaserver *m, struct service *service, struct err_text *why)
+int migration_await(struct metaserver *m, struct service *service, meta_request_fn *on_member_state,
+                    struct err_text *why)
 {
     struct waiting w = {.work = {.run = run_migration, .done = end_migration},
                         .m = m,
+                        .on_member_state = on_member_state,
                         .survey = log_survey_take(m)};
     struct rpc_identity identity = {.cluster = m->cluster,
                                     .tls = m->tls,

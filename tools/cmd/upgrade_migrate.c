@@ -1,7 +1,7 @@
 /* Leads the migration of outdated metaservers (docs/internals/upgrades.md).
  *
  * The *source* is the metaserver with the newest log, as Raft compares logs. It has each committed
- * entry. All metaservers must respond, so that each run chooses the same source, or finds that the
+ * entry. All voters must respond, so that each run chooses the same source, or finds that the
  * source leads already. Otherwise two runs could make two clusters. */
 #include "tools/cmd/upgrade_migrate.h"
 
@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "admin/requests/meta_change.h"
-#include "common/base/check.h"
 #include "common/base/level.h"
 #include "tools/cli/ask.h"
 
@@ -53,32 +52,24 @@ static void ask_to_migrate(const struct member *one, uint32_t source, uint64_t t
                                 MESSAGE(meta_migrate, .source = source, .term = term),
                                 WAIT_S * 1000, MSG_done_r, scratch_bytes(), &why)) == -ERR_BUSY)
         (void)usleep(PAUSE_US);
+    if (status == -ERR_REFUSED)
+        die(EXIT_REFUSED, "m%u was not migrated: %s", one->node, why.text);
     if (status != 0)
         die(EXIT_ERROR, "m%u was not migrated: %s\n  nothing is lost; repeat: cairn upgrade finish",
             one->node, why.text);
+    command_note_change();
 }
 
 /* ---- the source ---- */
 
-/* A metaserver with an empty log has lost its directory, and knows nothing. */
-static void require_all(const struct members *all)
+/* True if the node votes, by the list of this metaserver. */
+static bool votes_for(const struct member *lister, uint32_t node)
 {
-    for (const struct member *one = all->items; one < all->items + all->count; one++) {
-        if (one->status != 0)
-            die(EXIT_REFUSED,
-                "nothing was changed: m%u at %s may have the newest metadata (%s)\n"
-                "  install Cairn %s there, and start it; if it is permanently lost, see: cairn "
-                "meta recover",
-                one->node, one->address, one->why.text, this_program.release);
-        if (!member_is_outdated(one) && one->said.last_index != 0)
-            die(EXIT_REFUSED,
-                "nothing was changed: m%u has current metadata, but there is no leader\n"
-                "  try again; if no leader is elected, see: cairn meta recover",
-                one->node);
-    }
-    if (2 * members_count_outdated(all) <= all->count)
-        die(EXIT_REFUSED, "nothing was changed: too many metaservers have lost their data\n"
-                          "  see: cairn meta recover");
+    struct rec_meta_status row;
+    for (struct slice at = lister->said.metas.raw; rec_meta_status_next(&at, &row);)
+        if (row.node == node)
+            return row.voter;
+    return false;
 }
 
 static bool has_newer_log(const struct msg_meta_member_r *a, const struct msg_meta_member_r *b)
@@ -87,22 +78,56 @@ static bool has_newer_log(const struct msg_meta_member_r *a, const struct msg_me
                                         : a->last_index > b->last_index;
 }
 
-/* The list may be that of a metaserver that has missed a change of the members. */
 static const struct member *choose_source(const struct members *all)
 {
     const struct member *source = nullptr;
-    struct rec_meta_status row;
     for (const struct member *one = all->items; one < all->items + all->count; one++)
-        if (member_is_outdated(one) && (!source || has_newer_log(&one->said, &source->said)))
+        if (member_is_outdated(one) && votes_for(one, one->node) &&
+            (!source || has_newer_log(&one->said, &source->said)))
             source = one;
-    CHECK(source != nullptr);
-    for (struct slice at = source->said.metas.raw; rec_meta_status_next(&at, &row);)
-        if (!members_find(all, fmt("%u", row.node)))
+    if (!source)
+        die(EXIT_REFUSED, "nothing was changed: no voting metaserver has metadata to convert\n"
+                          "  see: cairn meta ls");
+    return source;
+}
+
+/* A metaserver with an empty log has lost its directory, and knows nothing. */
+static void require_voter(const struct member *one)
+{
+    if (one->status != 0)
+        die(EXIT_REFUSED,
+            "nothing was changed: m%u at %s may have the newest metadata (%s)\n"
+            "  install Cairn %s there, and start it. If its disk is lost, start it with an empty "
+            "data directory; if the machine is, see: cairn meta recover",
+            one->node, one->address, one->why.text, this_program.release);
+    if (!member_is_outdated(one) && one->said.last_index != 0)
+        die(EXIT_REFUSED,
+            "nothing was changed: m%u has current metadata, but there is no leader\n"
+            "  try again; if no leader is elected, see: cairn meta recover",
+            one->node);
+}
+
+/* The list `all` may be that of a metaserver that has missed a change of the members. */
+static void require_voters(const struct members *all, const struct member *source)
+{
+    struct rec_meta_status row;
+    unsigned voters = 0, outdated = 0;
+    for (struct slice at = source->said.metas.raw; rec_meta_status_next(&at, &row);) {
+        if (!row.voter)
+            continue;
+        const struct member *one = members_find(all, fmt("%u", row.node));
+        if (!one)
             die(EXIT_REFUSED,
                 "nothing was changed: the metaservers disagree about their members\n"
                 "  try: cairn upgrade finish --cluster %s",
                 source->address);
-    return source;
+        require_voter(one);
+        voters++;
+        outdated += member_is_outdated(one);
+    }
+    if (2 * outdated <= voters)
+        die(EXIT_REFUSED, "nothing was changed: too many metaservers have lost their data\n"
+                          "  see: cairn meta recover");
 }
 
 bool migrate_without_leader(const char *cluster, enum consent consent)
@@ -113,8 +138,8 @@ bool migrate_without_leader(const char *cluster, enum consent consent)
         all = await_leader(cluster, ELECTION_TRIES * 1'000'000 / PAUSE_US);
     if (all->leader || members_count_outdated(all) == 0)
         return false;
-    require_all(all);
     const struct member *source = choose_source(all);
+    require_voters(all, source);
     uint64_t term = 0;
     for (unsigned i = 0; i < all->count; i++)
         term = all->items[i].said.term > term ? all->items[i].said.term : term;
@@ -122,34 +147,69 @@ bool migrate_without_leader(const char *cluster, enum consent consent)
                               "cannot downgrade after this step, and older clients are refused.",
                               this_program.release));
     (void)printf("Converting the metadata of m%u, which is the newest.\n", source->node);
-    command_note_change();
     ask_to_migrate(source, source->node, term);
     if (!await_leader(cluster, LEADER_TRIES)->leader)
         die(EXIT_NO_LEADER,
             "m%u is migrated, but has not started\n  see its log; then repeat: cairn upgrade "
             "finish",
             source->node);
-    (void)printf("The servers use the formats of %s from now on.\n", this_program.release);
+    (void)printf(
+        "The servers use the formats of %s from now on. Mounts of earlier releases no longer "
+        "work; remove them with cairn umount --force.\n",
+        this_program.release);
     return true;
 }
 
 /* ---- the others ---- */
 
-/* An earlier run may have ended before they could vote. But with an even number of metaservers, the
- * last one waits as a learner for another. */
-static bool should_all_vote(const struct members *all)
+/* How many metaservers should vote: as many as before, if an outdated one tells that. An earlier
+ * run may have ended before they could, so otherwise the largest odd number of those that respond.
+ */
+static unsigned voters_wanted(const struct members *all)
 {
-    struct rec_meta_status row;
-    bool has_learner = false, had_learner = members_count_outdated(all) == 0;
+    unsigned responding = 0;
     for (const struct member *one = all->items; one < all->items + all->count; one++) {
-        if (one->status != 0 && members_count_outdated(all) == 0)
-            return false;
-        has_learner |= !one->is_voter;
-        for (struct slice at = one->said.metas.raw;
-             member_is_outdated(one) && rec_meta_status_next(&at, &row);)
-            had_learner |= !row.voter;
+        unsigned voters = 0;
+        for (unsigned i = 0; member_is_outdated(one) && i < all->count; i++)
+            voters += votes_for(one, all->items[i].node);
+        if (voters == all->count)
+            return voters;
+        responding += one->status == 0 || one->is_voter;
     }
-    return has_learner && (all->count % 2 == 1 || !had_learner);
+    return responding - (responding % 2 == 0);
+}
+
+static int promote(const char *cluster, const struct members *all)
+{
+    unsigned voters = 0, wanted = voters_wanted(all);
+    int code = EXIT_GOOD;
+    for (unsigned i = 0; i < all->count; i++)
+        voters += all->items[i].is_voter;
+    for (const struct member *one = all->items; one < all->items + all->count; one++) {
+        if (one->is_voter || voters >= wanted || code != EXIT_GOOD)
+            continue;
+        if (one->status != 0) {
+            (void)printf("m%u does not respond, and does not vote. Start it, and repeat this "
+                         "command; or remove it.\n",
+                         one->node);
+            continue;
+        }
+        code = meta_add(cluster, one->node, one->address, WAIT_S, KEPT_BY_COMMAND);
+        voters++;
+    }
+    return code;
+}
+
+/* A leader of the previous release may have raised a level just now. It would send an empty
+ * metaserver its outdated checkpoint or log. */
+static void renew_checkpoint(const struct member *leader)
+{
+    struct err_text why = {""};
+    int status = member_ask(leader->key, leader->address, MESSAGE(meta_checkpoint), WAIT_S * 1000,
+                            MSG_meta_checkpoint_r, scratch_bytes(), &why);
+    if (status != 0)
+        die(EXIT_ERROR, "m%u has written no checkpoint: %s\n  repeat: cairn upgrade finish",
+            leader->node, why.text);
 }
 
 int migrate_rejoin(const char *cluster)
@@ -157,6 +217,8 @@ int migrate_rejoin(const char *cluster)
     const struct members *all = await_leader(cluster, LEADER_TRIES);
     if (!all->leader)
         die(EXIT_NO_LEADER, "the cluster has no leader\n  see: cairn meta ls");
+    if (members_count_outdated(all) > 0)
+        renew_checkpoint(all->leader);
     for (const struct member *one = all->items; one < all->items + all->count; one++)
         if (member_is_outdated(one)) {
             (void)printf("m%u fetches the metadata from m%u.\n", one->node, all->leader->node);
@@ -164,8 +226,7 @@ int migrate_rejoin(const char *cluster)
         }
     if (members_count_outdated(all) > 0)
         (void)printf("Each of these metaservers keeps its old files in the subdirectory "
-                     "before-migration.1 of its data directory.\nYou can remove them when you have "
-                     "checked your data.\n");
+                     "before-migration.1 of its data directory.\n");
     (void)fflush(stdout);
-    return should_all_vote(all) ? meta_promote_all(cluster, WAIT_S) : EXIT_GOOD;
+    return promote(cluster, all);
 }

@@ -27,6 +27,8 @@ refuse "other commands name the migration" 5 'run: cairn upgrade finish' "$cairn
 refuse "it asks first" 7 'cannot downgrade' "$cairn" upgrade finish
 check "a dry run" "$cairn" upgrade finish --dry-run
 check "none of them has changed anything" eval '! ls -d "$D"/m?/data/*migration*'
+"$cairn" dev kill m3 > /dev/null && rm -r "$D/m3/data"
+check "a metaserver that has lost its directory is no obstacle" eval 'migrate && is_as_listed && wait_for 30 has_three_voters'
 
 # The later archive continues the earlier one.
 unpack "$top/tests/golden/0.7.0-raised-by-0.8.1.tar.xz"
@@ -43,6 +45,13 @@ check "the same command lets it join" eval '"$cairn" upgrade finish --yes && wai
 unpack "$releases/0.6.1.tar.xz"
 for file in "$D"/m?/data/database/data.mdb; do dd if=/dev/urandom of="$file" bs=4k seek=20 count=4 conv=notrunc status=none; done
 check "a checkpoint replaces a damaged database" eval 'migrate && has_replayed 293 && is_as_listed'
+
+unpack "$releases/0.6.1.tar.xz"
+for directory in "$D"/m?/data; do
+    echo "closed form=2" > "$directory/database.state" # as for a database that is too large for a checksum
+    sed -i 's/renamed/rEnamed/' "$directory/database/data.mdb"
+done
+check "also if the damage shows only later" eval 'as_then dev start m1 m2 m3 && ! "$cairn" upgrade finish --yes && wait_for 30 migrate && has_replayed 293 && is_as_listed'
 
 unpack "$releases/0.2.0.tar.xz"
 rm -r "$D"/m[23]/data
