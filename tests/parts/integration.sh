@@ -104,6 +104,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         queue=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
     t014[1-5]-*) queue=installs needs="build/release build/tree" limit=6000 ;;
     t0273-*) queue=installs needs=build/release limit=6000 isolate=(unshare --mount --propagation slave) ;;
+    t0224-*) queue=installs ;; # a hundred calls at once, each with a handshake that must end in seconds
     t0146-* | t0204-* | t022[0-35]-*) limit=1800 ;;
     t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
     t0236-*) needs+=" build/linux-6.1" settings+=("CAIRN_KERNEL=$out/linux-6.1") ;;
