@@ -215,6 +215,9 @@ cp -a /usr/include/linux/[a-f]* "$M/" && ln "$M/x" "$M/hard" && ln -s ../there "
     sync "$M" || not_ok "the tree is made"
 check "dump" bash -c "timeout 60 '$cairn' meta dump --cluster '$D' > '$work/d1' && wc -l '$work/d1' && tail -1 '$work/d1' | grep '\"kind\":\"end\"'"
 check "it has all names" test "$(grep -c '"kind":"name"' "$work/d1")" = "$(find "$M" -mindepth 1 -printf x | wc -c)"
-check "a checkpoint" meta checkpoint
-check "the dump of the checkpoint is the same" bash -c "'$inspect' dump \$(ls -t $D/m1/data/checkpoints/*.ckpt | head -1) | cmp - '$work/d1'"
+# The leader may log something of its own between the two, so it can take another try.
+is_dump_of_checkpoint() {
+    meta dump > "$work/d1" && meta checkpoint && "$inspect" dump "$(ls -t "$D"/m1/data/checkpoints/*.ckpt | head -1)" | cmp - "$work/d1"
+}
+check "the dump of a checkpoint is the same" wait_for 20 is_dump_of_checkpoint
 cluster_down
