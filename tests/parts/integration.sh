@@ -16,7 +16,7 @@ threaded="t0260"
 # These begin first, so that none of them is left alone at the end.
 longest="t0145 t0144 t0093 t0204 t0237 t0149 t0050 t0091 t0239"
 times=$(grep ' integration/' tests/parts/release-times.txt | grep -v /packages/ | sed 's|integration/.*/||; s/-.*//') # wall, CPU, number
-longest+=" $(sort -rn <<< "$times" | awk '{ print $3 }')"
+longest+=" t0262 t0261 t0263 $(sort -rn <<< "$times" | awk '{ print $3 }')"
 # The scripts that leave the processors most idle get a queue of their own, and its share of the time: see pool_job.py.
 sleepy=$(awk '{ print $2 / ($1 + 0.1), $0 }' <<< "$times" | sort -g |
     awk '{ before[$4] = all; all += $2 } END { for (number in before) if (before[number] < 0.4 * all) print number }')
