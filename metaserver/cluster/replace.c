@@ -109,25 +109,26 @@ static void lost_slots_add(struct lost_slots *lost, struct lost_slot slot)
     lost->slots[lost->count++] = slot;
 }
 
-/* Returns a drained target of the shard whose slot may begin to move, or 0. Records the drained
- * slots that are blocked. `lost` is a target whose slot is already listed for repair, or 0. */
-static uint32_t find_drained(const struct planning *p, const struct shard *s, unsigned layout,
-                             uint32_t lost)
+/* Lists the shard's drained slots that may begin to move, and records those that are blocked. Only
+ * one will move, but the first may have to wait for a target that the others do not need. `repair`
+ * is the shard's entry in the list; its target is 0 unless a slot is listed for repair. */
+static void find_drained(const struct planning *p, const struct shard *s, struct lost_slot repair,
+                         struct lost_slots *lost)
 {
-    uint32_t found = 0, waits_for;
-    for (unsigned i = 0; i < layout_copies(layout); i++) {
+    uint32_t waits_for;
+    for (unsigned i = 0; i < layout_copies(repair.layout); i++) {
         const struct standing_of *holder = standing_of(p, s->slot[i].target);
-        if (!holder->is_drained || holder->target == lost ||
+        if (!holder->is_drained || holder->target == repair.target ||
             (holder->drain && holder->drain->is_paused))
             continue;
-        enum job_reason reason = plan_reason_of(p, s, layout, i, &waits_for);
+        enum job_reason reason = plan_reason_of(p, s, repair.layout, i, &waits_for);
         if (reason)
             plan_note_blocked(p, holder->target, reason, waits_for, 1);
-        else if (!found && !s->move.incoming && s->slot[i].state == SLOT_INSYNC &&
+        else if (!repair.target && !s->move.incoming && s->slot[i].state == SLOT_INSYNC &&
                  (holder->standing == STANDING_WELL || holder->is_aside))
-            found = holder->target;
+            lost_slots_add(lost, (struct lost_slot){repair.shard, holder->target, repair.layout,
+                                                    repair.good, true});
     }
-    return found;
 }
 
 /* True if a move that is being filled must be cancelled. Either the incoming disk is stuck, or a
@@ -157,9 +158,9 @@ static void cancel_move(const struct planning *p, const struct shard *s, unsigne
         };
 }
 
-/* Lists the shard's slots that need a repair, or else one that a drain may move. A warm shard gets
- * one repair at a time. A cold shard lists all, because the limit of m parts on a host (E15) may
- * leave the first of them without a target. */
+/* Lists the shard's slots that need a repair, or else those that a drain may move. A warm shard
+ * gets one repair at a time. A cold shard lists all, because the limit of m parts on a host (E15)
+ * may leave the first of them without a target. */
 static void find_lost(const struct planning *p, unsigned layout, uint32_t shard,
                       struct lost_slots *lost)
 {
@@ -179,10 +180,8 @@ static void find_lost(const struct planning *p, unsigned layout, uint32_t shard,
             lost_slots_add(lost,
                            (struct lost_slot){shard, gone, (uint8_t)layout, (uint8_t)good, false});
         }
-    uint32_t drained = find_drained(p, s, layout, gone);
-    if (!gone && drained)
-        lost_slots_add(lost,
-                       (struct lost_slot){shard, drained, (uint8_t)layout, (uint8_t)good, true});
+    find_drained(p, s, (struct lost_slot){shard, gone, (uint8_t)layout, (uint8_t)good, false},
+                 lost);
 }
 
 static int compare_lost(const void *a, const void *b)

@@ -217,6 +217,19 @@ static void no_target(void)
     finish();
 }
 
+/* Two drains in one shard: neither waits unseen behind the other. */
+static void each_drain_of_a_shard_says_why_it_waits(void)
+{
+    start(3, 3);
+    leader_set_admin(&l, 3, TARGET_DRAINING);
+    l.drains[l.drain_count++] = (struct drain_view){.target = 3, .job = 2};
+    leader_settle(&l, 3);
+    leader_step(&l, NULL, 3, 0);
+    CU_ASSERT_EQUAL(leader_blocked(&l, 2, JOB_NO_TARGET, NULL), 16);
+    CU_ASSERT_EQUAL(leader_blocked(&l, 3, JOB_NO_TARGET, NULL), 16);
+    finish();
+}
+
 /* A full target takes nothing, and one that is as far from the other copies is taken instead. */
 static void no_room(void)
 {
@@ -306,18 +319,19 @@ static void repairs_go_faster(void)
     }
 }
 
-#define TESTS(T)                \
-    T(paused)                   \
-    T(paused_and_away)          \
-    T(rate)                     \
-    T(repairs_go_faster)        \
-    T(one_pace)                 \
-    T(missing_copy_comes_first) \
-    T(is_repaired_itself)       \
-    T(no_target)                \
-    T(no_room)                  \
-    T(no_source)                \
-    T(storm)                    \
+#define TESTS(T)                               \
+    T(paused)                                  \
+    T(paused_and_away)                         \
+    T(rate)                                    \
+    T(repairs_go_faster)                       \
+    T(one_pace)                                \
+    T(missing_copy_comes_first)                \
+    T(is_repaired_itself)                      \
+    T(no_target)                               \
+    T(each_drain_of_a_shard_says_why_it_waits) \
+    T(no_room)                                 \
+    T(no_source)                               \
+    T(storm)                                   \
     T(pace)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
