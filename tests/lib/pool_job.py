@@ -20,7 +20,7 @@ QUEUES = {
     'installs': Queue(1, 0, True, {'clusters', 'sleeps', 'builds', 'emulates'}),
     'emulates': Queue(CORES, 0, True, {'builds', 'installs', 'clusters', 'sleeps'}),  # a virtual machine uses a whole core
     'clusters': Queue(CORES * 3 // 2, 0, True, {'builds', 'installs', 'emulates'}),  # a script waits for most of its time
-    'sleeps': Queue(CORES, 0, True, {'builds', 'installs', 'emulates'}),  # clusters that need about a fifth of a core
+    'sleeps': Queue(max(1, CORES // 2), 0, True, {'builds', 'installs', 'emulates'}),  # clusters that need about a fifth of a core
     'waits': Queue(3 * CORES, 0, True, set()),
     'computes': Queue(CORES, 19, False, set()),
 }

@@ -19,7 +19,7 @@ times=$(grep ' integration/' tests/parts/release-times.txt | grep -v /packages/ 
 longest+=" t0262 t0261 t0263 $(sort -rn <<< "$times" | awk '{ print $3 }')"
 # The scripts that leave the processors most idle get a queue of their own, and its share of the time: see pool_job.py.
 sleepy=$(awk '{ print $2 / ($1 + 0.1), $0 }' <<< "$times" | sort -g |
-    awk '{ before[$4] = all; all += $2 } END { for (number in before) if (before[number] < 0.4 * all) print number }')
+    awk '{ before[$4] = all; all += $2 } END { for (number in before) if (before[number] < 0.25 * all) print number }')
 
 # The code that the scripts of a subject test most.
 declare -A code_of=(
