@@ -14,13 +14,21 @@
 /* ---- D35 ---- */
 
 /* No program has overwritten the file, but the second server has had a resync of it between two
- * blackouts. It then returns alone, with a corrupt block. */
+ * blackouts. It then returns alone, with two corrupt blocks. A resync compares pieces of four
+ * blocks. It has sent the first piece, in which only another block differed, and has skipped the
+ * second. */
 static void rot_after_a_resync(void)
 {
     struct machine *first = site.servers[0], *second = site.servers[1];
+    enum { DIFFERING = 0, SENT = 2, SKIPPED = 5 };
     struct sample s = sample_put("d/f", 8 * BLOCK_SIZE);
+    struct places replicas = replicas_of(s.inode);
+    const struct place *resynced = &replicas.at[replicas.at[0].drive->machine == first];
+    world_sleep_us(3 * MINUTE);           /* or the journal would restore the differing block */
+    sample_store(&s, s.size, BLOCK_SIZE); /* so the blackout makes the chunk a suspect */
     machine_cut_power(first);
     machine_cut_power(second);
+    spoil_block(resynced, DIFFERING);
     machine_return_power(first);
     world_sleep_us(10 * SECOND);
     machine_return_power(second);
@@ -30,12 +38,15 @@ static void rot_after_a_resync(void)
     machine_cut_power(first);
     machine_cut_power(second);
     server_leaves(first);
-    struct places replicas = replicas_of(s.inode);
-    spoil_block(&replicas.at[replicas.at[0].drive->machine == first], 1);
+    spoil_block(resynced, SENT);
+    spoil_block(resynced, SKIPPED);
     machine_return_power(second);
     machine_return_power(first);
     world_sleep_us(MINUTE); /* beyond return_wait */
-    EXPECT(sample_read(&s, sample_open(&s, OPEN_READ), BLOCK_SIZE, BLOCK_SIZE) == -ERR_CORRUPT);
+    struct handle handle = sample_open(&s, OPEN_READ);
+    EXPECT(sample_read(&s, handle, DIFFERING * BLOCK_SIZE, BLOCK_SIZE) == 0);
+    EXPECT(sample_read(&s, handle, SENT * BLOCK_SIZE, BLOCK_SIZE) == -ERR_CORRUPT);
+    EXPECT(sample_read(&s, handle, SKIPPED * BLOCK_SIZE, BLOCK_SIZE) == -ERR_CORRUPT);
 }
 
 /* ---- D59 ---- */
