@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "common/ring/ring.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/links.h"
 #include "tests/sim/cluster/watch.h"
@@ -88,21 +89,55 @@ static struct sample put_numbered(unsigned number, uint64_t size)
     return sample_put(path, size);
 }
 
-/* Writes to the shards that are in sync again share the link with the resync of the others. */
+static uint32_t shard_number_of(const struct sample *s)
+{
+    return ring_shard_of_chunk(s->inode, 0, watch.table.shard_count);
+}
+
+/* Creates a file in any shard but that of `other`. Each miss leaves an empty file behind. */
+static struct sample create_apart_from(const struct sample *other, uint64_t size)
+{
+    static unsigned number;
+    char path[NAME_SIZE];
+    struct sample s;
+    do {
+        (void)snprintf(path, sizeof path, "d/apart%u", number++);
+        s = sample_create(path, 0);
+    } while (shard_number_of(&s) == shard_number_of(other));
+    sample_store(&s, 0, size);
+    return s;
+}
+
+static bool is_in_sync(const struct sample *s)
+{
+    const struct shard *shard = shard_table_shard(&watch.table, site.replicas, shard_number_of(s));
+    for (unsigned i = 0; i < site.replicas; i++)
+        if (shard->slot[i].state != SLOT_INSYNC)
+            return false;
+    return true;
+}
+
+/* Writes to the shards that are in sync again share the link with the resync of the others. Shards
+ * with equal loads would return almost together, so that of the first file has nothing to copy. */
 static void resync_on_slow_links(void)
 {
     enum { SMALL = 8, LARGE = 112 };
     struct machine *away = site.servers[1];
     struct sample small[SMALL];
-    for (unsigned i = 0; i < SMALL; i++)
-        small[i] = put_numbered(i, BLOCK_SIZE);
+    small[0] = put_numbered(0, BLOCK_SIZE);
+    world_sleep_us(3 * MINUTE); /* so the kill leaves no suspect in its shard */
+    for (unsigned i = 1; i < SMALL; i++)
+        small[i] = create_apart_from(&small[0], BLOCK_SIZE);
     server_leaves(away);
     world_sleep_us(10 * SECOND);
     for (unsigned i = 0; i < LARGE; i++)
-        (void)put_numbered(SMALL + i, MIB);
+        (void)create_apart_from(&small[0], MIB);
     slow_servers();
     struct meter meter = meter_begin(away->host);
+    EXPECT(!is_in_sync(&small[0]));
     server_returns(away);
+    AWAIT(is_in_sync(&small[0]));
+    EXPECT(!watch_can_spare(site.servers[0], NULL));
     for (unsigned i = 0; !watch_can_spare(site.servers[0], NULL); i = (i + 1) % SMALL) {
         uint64_t begun_us = world_now_us();
         struct handle handle = sample_open(&small[i], OPEN_WRITE);
