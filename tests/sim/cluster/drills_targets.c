@@ -474,6 +474,28 @@ static void strays_outlive_a_rebuilt_index(void)
     forget_a_chunk(false);
 }
 
+/* D31: the index survives, so only the power cut of the last replica can make a check due. */
+static void strays_outlive_a_power_cut(void)
+{
+    struct sample s = sample_put("d/f", MIB);
+    struct places all = replicas_of(s.inode);
+    struct machine *late = all.at[0].drive->machine, *last = all.at[1].drive->machine;
+    world_sleep_us(2 * MINUTE);
+    EXPECT(!health_says("CHECK_DUE"));
+    server_leaves(late);
+    world_sleep_us(10 * SECOND);
+    machine_cut_power(last);
+    machine_return_power(last);
+    world_sleep_us(3 * MINUTE);
+    insist(GOOD, "server drain %s --yes", late->host->name);
+    server_returns(late);
+    world_sleep_us(5 * MINUTE);
+    EXPECT(replicas_of(s.inode).count == site.replicas + 1 && health_says("CHECK_DUE"));
+    insist(GOOD, "damage ls");
+    AWAIT(replicas_of(s.inode).count == site.replicas);
+    sample_check(&s);
+}
+
 const struct drill target_drills[] = {
     DRILL(disk_without_a_label, 3, 1, 3),
     DRILL(disk_of_another_cluster, 3, 1, 3),
@@ -490,5 +512,6 @@ const struct drill target_drills[] = {
     DRILL(kill_as_a_resync_ends, 3, 1, 3, .metaservers = 3),
     DRILL(strays_outlive_a_forgotten_chunk, 4, 1, 2),
     DRILL(strays_outlive_a_rebuilt_index, 4, 1, 2),
+    DRILL(strays_outlive_a_power_cut, 4, 1, 2),
     {NULL, NULL, {0}},
 };
