@@ -108,6 +108,50 @@ static void new_directories_have_listings(void)
     }
 }
 
+/* ---- L58: replies about taken inodes include the mount's queued changes ---- */
+
+static void note_links_of_d(void *ret_links, const struct client_dirent *e)
+{
+    if (e->name.size == 1 && e->name.data[0] == 'd')
+        *(uint32_t *)ret_links = e->attr.nlink;
+}
+
+/* Each query needs the leader, and directly follows a change that the mount has only queued. */
+static void queries_follow_queued_changes(void)
+{
+    enum { FILES = 4 };
+    char name[NAME_SIZE];
+    uint64_t d = inode_of("d"), last = 0;
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(name, sizeof name, "d/f%u", i);
+        last = sample_put(name, 1).inode;
+    }
+    world_sleep_us(15 * SECOND); /* all recalls have ended */
+    (void)list(site.clients[0], d);
+    must_call(CALL(getattr, .inode = d));
+    for (unsigned i = 0; i < FILES - 1; i++) { /* the mount takes the directory */
+        (void)snprintf(name, sizeof name, "f%u", i);
+        must_call(CALL(unlink, .inode = d, .name = name));
+    }
+    insist(GOOD, "mkdir cairn:/other"); /* recalls a prefetched listing of the root */
+
+    uint32_t links = 0;
+    struct call *made = CALL(mkdir, .inode = d, .name = "sub");
+    struct call *listing = CALL(list, .inode = ROOT_INODE, .each = note_links_of_d, .arg = &links);
+    must_call(made);
+    must_call(listing);
+    EXPECT(made->was_local && !listing->was_local);
+    EXPECT(links == 3);
+
+    (void)snprintf(name, sizeof name, "f%u", FILES - 1);
+    struct call *removal = CALL(unlink, .inode = d, .name = name);
+    struct call *query = CALL(getattr, .inode = last);
+    must_call(removal);
+    int status = mount_call(site.clients[0], query);
+    EXPECT(removal->was_local && !query->was_local);
+    EXPECT(status == -ERR_STALE_HANDLE || (status == 0 && query->attr.nlink == 0));
+}
+
 /* ---- L64: a cached answer to F_GETLK misses no lock ---- */
 
 enum { READER, SECOND_READER, LOCKER, MOUNTS, ASKER = 1, OWNER = 2, AT = 100 };
@@ -346,6 +390,7 @@ static void fsync_across_an_eviction(void)
 const struct drill cache_drills[] = {
     DRILL(listing_outlives_own_changes, 3, 1, 2, .clients = 2),
     DRILL(new_directories_have_listings, 3, 1, 2, .clients = 2),
+    DRILL(queries_follow_queued_changes, 3, 1, 2),
     DRILL(fsync_after_an_eviction, 2, 1, 2),
     DRILL(fsync_across_an_eviction, 2, 1, 2),
     LOCK_DRILL(lock_leases_are_recalled),
