@@ -17,6 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
+
 #include "common/base/banned.h"
 
 #define LEAVING "migration.old"
@@ -133,4 +135,13 @@ void exchange_remove_tree(const char *path)
 {
     constexpr int DESCRIPTORS = 8;
     (void)nftw(path, remove_one, DESCRIPTORS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+void exchange_abandon(const char *data)
+{
+    char path[4096];
+    (void)snprintf(path, sizeof path, "%s/" MEMBER, data);
+    CHECK(access(path, F_OK) == 0); /* it is the first to leave */
+    (void)snprintf(path, sizeof path, "%s/" EXCHANGE_NEW, data);
+    exchange_remove_tree(path);
 }

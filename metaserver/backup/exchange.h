@@ -14,6 +14,8 @@
 /* Completes an exchange that was interrupted, if there is one. Call it before meta_open. */
 [[nodiscard]] int exchange_resume(const char *data, struct err_text *why);
 
+/* Removes the new directory. No exchange may have begun, or it might be the only complete one. */
+void exchange_abandon(const char *data);
 /* Removes a directory with all that is below it, as far as it can. */
 void exchange_remove_tree(const char *path);
 

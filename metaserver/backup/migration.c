@@ -212,7 +212,7 @@ static struct successor *successor_begin(const struct metaserver *old, int *ret_
     s->m.loop = old->loop;
     s->m.peers = old->peers;
     memcpy(s->m.address, old->address, sizeof s->m.address);
-    exchange_remove_tree(s->data); /* of a migration that was killed */
+    exchange_abandon(old->options.data); /* what a killed migration has left */
     *ret_status = meta_open(&s->m, why);
     return s;
 }
@@ -223,7 +223,7 @@ static int successor_end(struct successor *take_s, int status, struct err_text *
     CHECK(status != 0 || take_s->m.member.state != MEMBER_NEW); /* it would found a cluster */
     meta_close(&take_s->m, status == 0);
     if (status != 0)
-        exchange_remove_tree(take_s->data);
+        exchange_abandon(data);
     free(take_s);
     return status == 0 ? exchange_commit(data, why) : status;
 }

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/dir.h"
 #include "common/base/xalloc.h"
 #include "metaserver/backup/backup.h"
@@ -128,6 +129,7 @@ static int build(struct restore *r, struct err_text *why)
     struct metaserver *m = r->m;
     struct raft_config metaservers = {0};
     char *data = m->options.data;
+    CHECK(r->parent_fd >= 0);         /* locked, so no other restore is building there */
     exchange_remove_tree(r->staging); /* of a restore that was killed */
     m->options.data = r->staging;
     m->options.join = true; /* so that no cluster is founded, whatever `peers` says */
