@@ -357,11 +357,23 @@ static char *read_line(char *ret_head, int head_size, void *user)
     return ret_head;
 }
 
-/* Earlier releases took such a comment for a part of the value, and may have made a directory of
- * that name. So it must not be dropped silently. */
+/* True if the value is a path in which the name with the last '#' exists. What lies below that name
+ * may be missing, because it is on a disk that is not mounted. */
+static bool is_hash_in_file_name(const char *value)
+{
+    char path[LINE_SIZE];
+    const char *hash = strrchr(value, '#');
+    size_t size = (size_t)(hash - value) + strcspn(hash, "/");
+    (void)snprintf(path, sizeof path, "%.*s", (int)size, value);
+    return access(path, F_OK) == 0;
+}
+
+/* A '#' after a blank may begin a comment, or belong to a path, as in "/mnt/disk #1". So the rest
+ * of the line must be neither dropped nor kept silently. */
 static bool has_hash_comment(const char *value)
 {
-    return value[0] == '#' || strstr(value, " #") || strstr(value, "\t#");
+    bool looks_so = value[0] == '#' || strstr(value, " #") || strstr(value, "\t#");
+    return looks_so && !is_hash_in_file_name(value);
 }
 
 static int list_pair(struct loading *l, const struct conf_option *option, const char *name,
@@ -383,8 +395,8 @@ static int on_pair(void *user, const char *section, const char *key,
     char place[300];
     (void)snprintf(place, sizeof place, "%s:%d", l->file, l->line_number);
     if (has_hash_comment(value)) {
-        (void)refuse_line(l, "a comment after a value must begin with ';', not '#'. If a directory "
-                             "has the '#' in its name, rename the directory");
+        (void)refuse_line(l, "a comment after a value must begin with ';', not '#'. If the '#' "
+                             "belongs to the name of a directory, create that directory");
         return 0;
     }
     for (size_t i = 0; i < l->option_count; i++) {

@@ -101,7 +101,8 @@ static void lists_grow(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "belongs under [colours]"));
 }
 
-/* Indentation, long lines and comments change no value. A '#' after a value is refused. */
+/* Indentation, long lines and comments change no value. A '#' after a value is refused, unless it
+ * is in the name of a directory. */
 static void lines_are_taken_whole(void)
 {
     char word[1001] = "", text[4000];
@@ -117,6 +118,12 @@ static void lines_are_taken_whole(void)
     CU_ASSERT_EQUAL(load_text("[net]\nlisten = /mnt/d1 # the new disk\n"), -ERR_CONFIG);
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, ":2: a comment after a value must begin with ';'"));
     CU_ASSERT_EQUAL(load_text("[colours]\nred = # none\n"), -ERR_CONFIG);
+    char disk[] = "/tmp/cairn disk #XXXXXX";
+    CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(disk));
+    (void)snprintf(text, sizeof text, "[net]\nlisten = %s/cairn", disk);
+    CU_ASSERT_EQUAL(load_text(text), 0);
+    CU_ASSERT_STRING_EQUAL(values.listen, strchr(text, '/'));
+    CU_ASSERT_EQUAL(rmdir(disk), 0);
     CU_ASSERT_EQUAL(load_text(word), -ERR_CONFIG);
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, ":1: the line is too long"));
     char directory[] = "--config=/", zeros[] = "--config=/dev/zero";
