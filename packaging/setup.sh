@@ -32,6 +32,22 @@ link_helper() {
     ln -sf "@sbindir@/$1" "/sbin/$1"
 }
 
+# A running server whose configuration the installed program refuses would not start again, so it is left alone.
+restart_daemons() {
+    for daemon in $daemons; do
+        role=${daemon#cairn-} && role=${role%.service}
+        case $role in metaserver | chunkserver)
+            if systemctl --quiet is-active "$daemon" && [ -e "/etc/cairn/$role.conf" ] &&
+                ! "@sbindir@/cairn-$role" --config "/etc/cairn/$role.conf" --check-config; then
+                echo "cairn-$role still runs the old release. Correct /etc/cairn/$role.conf, then run: $0 restart" >&2
+                continue
+            fi ;;
+        esac
+        set -- "$@" "$daemon"
+    done
+    systemctl try-restart "$@"
+}
+
 # shellcheck disable=SC2086
 case ${1:-} in
 add)
@@ -45,7 +61,7 @@ add)
     done
     ;;
 restart)
-    if runs_systemd; then systemctl try-restart $daemons; else echo "systemd is not running, so restart the Cairn daemons manually."; fi
+    if runs_systemd; then restart_daemons; else echo "systemd is not running, so restart the Cairn daemons manually."; fi
     # A mount that the cluster refuses may never answer.
     timeout 120 "@sbindir@/cairn-mount" --replace || true
     ;;

@@ -24,6 +24,10 @@ on n1 truncate -s 0 /var/lib/cairn/m1/database/data.mdb
 check "R31: a metaserver with a damaged database executes itself" wait_for 60 has_restarted
 
 on n1 sh -c 'cd /usr/local && mkdir lib/cairn/old && touch lib/cairn/old/libc.so.6 && echo lib/cairn/old/libc.so.6 >> lib/cairn/installed'
+on n1 sh -c 'echo "unknown = 1" >> /etc/cairn/metaserver.conf'
+check "a server is not restarted with a configuration that it refuses" prints 'cairn-metaserver still runs' on n1 sh -c '/tarball/install 2>&1'
+check "so it keeps running" test "$(pid_of metaserver)" = "$pid"
+on n1 sed -i '/^unknown = 1$/d' /etc/cairn/metaserver.conf
 check_upgrade /tarball/install
 check "the libraries of an older tarball are gone" on n1 test ! -e /usr/local/lib/cairn/old
 check_removal /tarball/install --remove
