@@ -42,18 +42,27 @@ is_standby='"role": ?"(standby|promoting|demoting)"' # its files are in the midd
 # The words of BACKUP_OPTIONS. Quotes count around a whole word, or a whole value after "=". A backslash belongs to restic's pattern.
 words=() rest="${BACKUP_OPTIONS:-} "
 next_word='^[[:space:]]*(-[^=[:space:]]*=)?("([^"]*)"|'"'([^']*)'|([^\"'[:space:]][^[:space:]]*))[[:space:]]"
+option='^--?[[:alnum:]][[:alnum:]-]*$' takes_value=false
 while [[ $rest =~ $next_word ]]; do
-    # The end of a path that was quoted in part, or not at all.
-    [[ ${BASH_REMATCH[5]} != *[\"\'\\] && ( ${words[*]: -2:1} != --exclude || ${BASH_REMATCH[0]// /} = [-/]* ) ]] || break
-    words+=("${BASH_REMATCH[1]}${BASH_REMATCH[3]}${BASH_REMATCH[4]}${BASH_REMATCH[5]}")
-    rest=${rest:${#BASH_REMATCH[0]}}
+    word=${BASH_REMATCH[1]}${BASH_REMATCH[3]}${BASH_REMATCH[4]}${BASH_REMATCH[5]} size=${#BASH_REMATCH[0]}
+    case ${BASH_REMATCH[5]} in *\'*\' | *\"*\" | *\\) break ;; esac # a path that was quoted in part
+    # A word that is no value, no option and no absolute path is the rest of a path with blanks. restic would only warn of it.
+    $takes_value || [[ $word = -?* || $word = /* ]] || break
+    if [[ $word =~ $option ]]; then takes_value=true; else takes_value=false; fi
+    words+=("$word")
+    rest=${rest:size}
 done
 [[ $rest != *[![:space:]]* ]] || fail "BACKUP_OPTIONS in offsite.env: put quotes around the whole of a path with blanks"
 
 # systemd reads offsite.env for this service, and a shell reads it for `restic init` and for a restore. Both must find the same values.
-same_for_both="^[[:space:]]*(#.*|(BACKUP_OPTIONS|KEEP)=.*|\\w+=('[^']*'|\"[^\"\$\`\\]*\"|[^[:space:]'\"\$\`\\;&|<>()~]*))?[[:blank:]]*\$"
-unclear=$(grep -snvE "$same_for_both" /etc/cairn/offsite.env | cut -d: -f1 | xargs || true)
-[ -z "$unclear" ] || echo "offsite: a shell and systemd read line $unclear of offsite.env differently; write it as NAME='value'" >&2
+# The shell is restricted and finds no programs, because it may take a part of a password for a command.
+value_in_shell() { { echo "trap 'printf %s \"\$$1\"' EXIT"; cat /etc/cairn/offsite.env; } | env -i PATH=/nonexistent "$BASH" -r 2> /dev/null; }
+unclear=
+while read -r variable; do
+    case $variable in BACKUP_OPTIONS | KEEP | PATH | LC_ALL | CAIRN_CLUSTER | RESTIC_CACHE_DIR) continue ;; esac # no restore needs them, or they are set above
+    [ "$(value_in_shell "$variable")" = "$(printenv "$variable")" ] || unclear+=" $variable"
+done < <(grep -soP '^\s*\K[A-Za-z_]\w*(?=\s*=)' /etc/cairn/offsite.env | sort -u)
+[ -z "$unclear" ] || echo "offsite: a shell and systemd read different values from offsite.env for:$unclear" >&2
 
 holes_max=$(numfmt --from=iec "${HOLES_MAX:-256G}") || fail "HOLES_MAX in offsite.env must be a size, such as 256G"
 # A local repository in a mount of this cluster would be lost with it.
@@ -197,4 +206,5 @@ cairn offsite done "${except[@]}" || cairn offsite done --except '*'
 # By tags: an incomplete snapshot must not take the place of a complete one.
 # shellcheck disable=SC2086
 [ -z "${KEEP:-}" ] || restic forget --host "$host" --group-by tags --prune $KEEP
-[ -z "$unclear" ] || fail "the backup is complete, but the commands for a restore may fail; put the value in line $unclear of offsite.env in single quotes"
+[ -z "$unclear" ] || fail "the backup is complete, but the commands for a restore may fail. In offsite.env, write the values that this \
+backup has used in single quotes. To see them, run: systemd-run -qP -p EnvironmentFile=/etc/cairn/offsite.env printenv$unclear"

@@ -102,6 +102,9 @@ set_option HOLES_MAX=256G
 set_option 'BACKUP_OPTIONS="--exclude cairn/sparse --dry-run"'
 check "a run that saves nothing fails" fails copy n1
 check "and makes no earlier snapshot complete" test "$(complete n1)" = "$good"
+set_option 'BACKUP_OPTIONS="--exclude=cairn/bob/raw film"'
+check "a path with a blank needs quotes" eval 'fails copy n1 && on n1 journalctl -u cairn-offsite | grep "put quotes around"'
+set_option $'TILDE=k3~Zp9\nESCAPED="pa\\$word"\nCONTINUED="a \\\n b"' # a shell and systemd agree about these
 set_option "BACKUP_OPTIONS=\"--exclude cairn/sparse --exclude 'cairn/bob/raw film'\""
 on n1 sh -c 'mkdir -p /mnt/cairn/bob/cairn/sparse && echo out > "/mnt/cairn/bob/raw film" && echo kept > /mnt/cairn/bob/cairn/sparse/file'
 check "the holes of an excluded directory do not count" copy n1
