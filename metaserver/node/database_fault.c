@@ -112,6 +112,17 @@ static void report_damage(const char *what)
         _exit(EXIT_DISK);
 }
 
+/* The loop's signals stay blocked across execv, and a start that fails again never reads them. */
+static void exit_if_told_to_stop(void)
+{
+    sigset_t pending;
+    CHECK(sigpending(&pending) == 0);
+    if (sigismember(&pending, SIGTERM) != 1 && sigismember(&pending, SIGINT) != 1)
+        return;
+    log_info("meta.stopped", "clean=0");
+    _exit(0);
+}
+
 static void *watch(void *arg)
 {
     const char *what = wait_for_damage();
@@ -125,6 +136,7 @@ static void *watch(void *arg)
     if (life_ms < life_min_ms)
         (void)usleep((useconds_t)(life_min_ms - life_ms) * 1000);
     meta_distrust_database(); /* another thread may have written the mark meanwhile */
+    exit_if_told_to_stop();
     (void)execv(fault.program, fault.argv);
     (void)execv("/proc/self/exe", fault.argv); /* an upgrade has removed it */
     log_error("meta.database", "cannot execute %s: %s: exiting", fault.program, strerror(errno));

@@ -1,5 +1,6 @@
 /* R21, R22: what metaservers short of room refuse, and what they must not. */
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -193,7 +194,8 @@ static int refuse_writes(void *arg, const struct disk_call *call)
     return call->kind == DISK_WRITE || call->kind == DISK_RESIZE ? ENOSPC : 0;
 }
 
-/* R21: on a full btrfs or ZFS, even an overwrite fails. All three work again when space is back. */
+/* R21: on a full btrfs or ZFS, even an overwrite fails. All three work again when space is back.
+ * One is stopped meanwhile. */
 static void outlives_a_full_disk_that_copies_on_write(void)
 {
     static struct answer answer;
@@ -213,15 +215,19 @@ static void outlives_a_full_disk_that_copies_on_write(void)
     CU_ASSERT_NOT_EQUAL(answer.status, 0);
     bytes_release(&answer.body);
     CU_ASSERT(daemons_has_said(leader, "meta.disk_failed"));
-    for (unsigned i = 0; i < METAS; i++) {
+    for (unsigned i = 0; i < METAS; i++)
         CU_ASSERT_EQUAL_FATAL(daemons_end(i, 1), PROCESS_RUNS);
+    daemons_signal(leader, SIGTERM);
+    CU_ASSERT_EQUAL_FATAL(daemons_end(leader, 5000), 0);
+    CU_ASSERT(daemons_has_said(leader, "restarting until you free some space"));
+    for (unsigned i = 0; i < METAS; i++)
         daemons_host(i)->system->fault = NULL;
-    }
+    daemons_start(leader);
     daemons_wait_all_up();
     CU_ASSERT_EQUAL(file_stat(before), 0);
     CU_ASSERT_EQUAL(file_create(&user, "after the full disk", &after), 0);
     for (unsigned i = 0; i < METAS; i++)
-        CU_ASSERT(daemons_has_said(i, "restarting until you free some space"));
+        CU_ASSERT(i == leader || daemons_has_said(i, "restarting until you free some space"));
 }
 
 CU_TestInfo daemon_space_tests[] = {

@@ -49,6 +49,16 @@ SYS_DOES_NOTHING(pthread_sigmask)
 SYS_DOES_NOTHING(alarm)
 SYS_DOES_NOTHING(atexit)
 
+SYS(sigpending);
+int sys_sigpending(sigset_t *set)
+{
+    (void)sigemptyset(set);
+    for (int number = 1; number < 64; number++)
+        if (sys_process()->pending_signals >> number & 1)
+            (void)sigaddset(set, number);
+    return 0;
+}
+
 /* ---- the environment ---- */
 
 SYS(getenv);
