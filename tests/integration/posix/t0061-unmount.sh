@@ -65,6 +65,9 @@ check "the helper waits for the disks in the mount of a subdirectory" syncs_subd
 check "and so does cairn umount" syncs_subdirectory "$cairn" umount
 check "and cairn flush" syncs_subdirectory flush_and_detach
 
+mkdir "$work/broken" && cp "$work/sbin/umount.fuse.cairn" "$work/broken" && echo 'exit 127' > "$work/broken/cairn-mount" && chmod +x "$work/broken/cairn-mount"
+refuse "the helper says what to do if cairn-mount cannot start" 32 "umount -l $job" "$work/broken/umount.fuse.cairn" "$job"
+
 # D61: without a leader even the root cannot be opened. That does not mean that the mount is dead.
 cannot_open() { ! (exec < "$job") 2> /dev/null; }
 refuses() { ! "$@" 2> "$work/said" && grep "not written yet" "$work/said" && grep -q " $job " /proc/mounts; }
