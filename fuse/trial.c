@@ -1,6 +1,7 @@
 /* A trial starts as a successor does. It parses the mount's arguments, connects with the mount's
  * key and addresses, and creates a mount on an open connection. That connection is a socket, at
- * whose other end the trial plays the kernel: it sends INIT and STATFS, and awaits the reply. */
+ * whose other end the trial plays the kernel: it sends INIT and a GETATTR of the root, and awaits
+ * the reply. That request needs no chunkserver, so an outage does not fail the trial. */
 #include "fuse/trial.h"
 
 #include <errno.h>
@@ -17,7 +18,7 @@
 
 #include "common/base/banned.h"
 
-enum { INIT_UNIQUE = 2, STATFS_UNIQUE = 4 };
+enum { INIT_UNIQUE = 2, GETATTR_UNIQUE = 4 };
 
 struct trial {
     struct loop *loop;
@@ -58,7 +59,7 @@ static void on_reply(void *arg)
 {
     struct trial *t = arg;
     struct fuse_out_header header;
-    if (read(t->kernel, &header, sizeof header) != sizeof header || header.unique != STATFS_UNIQUE)
+    if (read(t->kernel, &header, sizeof header) != sizeof header || header.unique != GETATTR_UNIQUE)
         return;
     t->exit_status = header.error == 0 ? 0 : fail(strerror(-header.error));
     loop_watch_release(&t->replies);
@@ -72,12 +73,15 @@ static void play_kernel(struct trial *t)
         struct fuse_init_in in;
     } init = {{.len = sizeof init, .opcode = FUSE_INIT, .unique = INIT_UNIQUE},
               {.major = FUSE_KERNEL_VERSION, .minor = PROTOCOL_MINOR}};
-    const struct fuse_in_header statfs = {.len = sizeof statfs,
-                                          .opcode = FUSE_STATFS,
-                                          .unique = STATFS_UNIQUE,
-                                          .nodeid = FUSE_ROOT_ID};
+    const struct {
+        struct fuse_in_header header;
+        struct fuse_getattr_in in;
+    } getattr = {.header = {.len = sizeof getattr,
+                            .opcode = FUSE_GETATTR,
+                            .unique = GETATTR_UNIQUE,
+                            .nodeid = FUSE_ROOT_ID}};
     CHECK(write(t->kernel, &init, sizeof init) == sizeof init);
-    CHECK(write(t->kernel, &statfs, sizeof statfs) == sizeof statfs);
+    CHECK(write(t->kernel, &getattr, sizeof getattr) == sizeof getattr);
     loop_watch_init(&t->replies, t->loop, t->kernel, on_reply, nullptr, t);
     loop_watch_read(&t->replies, true);
 }
