@@ -7,6 +7,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cli/ask.c %D%/cli/ask.h \
     %D%/cli/cluster.c %D%/cli/cluster.h \
     %D%/cli/command.c %D%/cli/command.h \
+    %D%/cli/previous_release.h \
     %D%/cli/confirm.c %D%/cli/confirm.h \
     %D%/cli/places.c %D%/cli/places.h \
     %D%/cli/scratch.c %D%/cli/scratch.h \

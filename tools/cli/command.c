@@ -15,6 +15,7 @@
 
 #include "admin/text/text.h"
 #include "tools/cli/scratch.h"
+#include "tools/cli/previous_release.h"
 
 #include "common/base/banned.h"
 
@@ -86,7 +87,8 @@ static int take_value(struct arguments *a, int index, const char *rest, int argc
 static int parse_long(struct arguments *a, int argc, char **argv, int *at, struct err_text *why)
 {
     const struct command *c = a->command;
-    const char *name = argv[*at] + 2, *equals = strchr(name, '=');
+    const char *name = previous_release_respell(c->name, argv[*at]) + 2;
+    const char *equals = strchr(name, '=');
     size_t size = equals ? (size_t)(equals - name) : strlen(name);
     int index = find_option(c, name, size);
     if (index >= 0)

@@ -23,6 +23,7 @@ check "so has gateway ls" says '"gateways": \[' gateway ls -o json
 
 refuse "a second value" 2 "given twice" "$cairn" client add two --only /a --only /b
 refuse "an option without effect" 2 "force has no effect with --off" "$cairn" server maintenance c1 --off --force
+refuse "the Ansible role of 0.9.0 says --end" 10 "not in maintenance" "$cairn" server maintenance c1 --end
 
 chmod 755 "$work" && cp "$cairn" "$work/cairn"
 user=(setpriv --reuid 1502 --regid 1502 --clear-groups "$work/cairn")
