@@ -73,6 +73,8 @@ static void begin_migration(struct waiting *w, struct rpc_request *take_request)
 {
     int status =
         w->request || w->is_over ? -ERR_BUSY : decode_meta_migrate(take_request->body, &w->order);
+    if (status == 0 && w->order.source == 0) /* the tool only asks whether the request is known */
+        status = -ERR_INVALID;
     if (status == 0)
         status = work_submit(w->pool, &w->work);
     if (status == 0)

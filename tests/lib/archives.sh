@@ -21,7 +21,7 @@ unpack() {
 }
 # as_then WORD...: a command of cairn, and the servers that it starts, at the archive's time. A day later its trash would expire.
 as_then() { skewed $(($(stat -c %Y "$D/listing") + 60 - EPOCHSECONDS)) "$@"; }
-migrate() { as_then dev start m1 m2 m3 && timeout 120 "$cairn" upgrade finish --yes && as_then dev up --dir "$D" --mount "$M"; }
+migrate() { as_then dev start m1 m2 m3 "${chunkservers[@]}" && timeout 120 "$cairn" upgrade finish --yes && as_then dev up --dir "$D" --mount "$M"; }
 # metadata_in DIRECTORY: the checksum of each file of a metaserver.
 metadata_in() { (cd "$1" && find . -type f -print0 | sort -z | xargs -0 cksum); }
 

@@ -148,6 +148,10 @@ static void report_problems(const struct members *all)
         if (m->status != 0)
             (void)fprintf(stderr, "cairn: m%u does not respond (%s); %s\n", m->node, m->why.text,
                           text_start_metaserver(slice_str(m->address)));
+        if (member_is_outdated(m))
+            (void)fprintf(stderr, "cairn: the log of m%u ends in term %llu, at entry %llu\n",
+                          m->node, (unsigned long long)m->said.last_term,
+                          (unsigned long long)m->said.last_index);
     }
     if (members_count_outdated(all) > 0)
         die(all->leader ? EXIT_PARTIAL : EXIT_NO_LEADER,

@@ -5,17 +5,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/escape.h"
 #include "common/base/level.h"
 #include "tools/cli/confirm.h"
+#include "common/net/loop.h"
 #include "admin/text/json.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/upgrade_migrate.h"
 #include "admin/report/sessions.h"
 
-enum { NAMED_MAX = 20 }; /* programs in one line */
+enum { NAMED_MAX = 20 };                     /* programs in one line */
+constexpr unsigned CONNECT_WAIT_MS = 15'000; /* a chunkserver tries to register every 3 s */
+constexpr unsigned PAUSE_US = 200'000;
 
 /* A daemon or a mount. */
 struct running {
@@ -27,6 +31,7 @@ struct running {
 
 struct survey {
     unsigned level, client_level, count;
+    unsigned voters, learners; /* of the metaservers */
     struct running *all;
     int64_t time_ns;      /* the leader's */
     struct slice clients; /* rec_client_info */
@@ -53,6 +58,8 @@ static void add_servers(struct survey *s, const struct msg_status_r *status)
         (void)meta_machine_name(status, &m, machine);
         const char *name = fmt("m%u%s%s", m.node, machine[0] ? " on " : "", machine);
         add_running(s, name, m.address, m.release, m.up ? m.level_max : 0);
+        s->voters += m.voter;
+        s->learners += !m.voter;
     }
     for (unsigned i = 0; i < count; i++)
         add_running(s, rows[i].name, rows[i].sum.address, rows[i].sum.release,
@@ -259,6 +266,9 @@ static void print_survey(const struct survey *s)
                      "stay off while clients older than %s can connect.\n"
                      "Next: upgrade and remount these clients, then run: cairn upgrade finish\n",
                      oldest_admitted(s, level_for_clients(level)));
+    else if (level == s->level && s->voters == 1 && s->learners >= 2)
+        (void)printf("Only 1 of %u metaservers votes.\nNext: run: cairn upgrade finish\n",
+                     1 + s->learners);
     else if (level == s->level)
         (void)printf("The cluster uses the newest formats that its servers support, so there is "
                      "nothing to finish.\n");
@@ -354,10 +364,42 @@ static void finish(struct blocking_client *client, const struct survey *s, enum 
         print_behind(s, level); /* they keep working, but lack the fixes of this release */
 }
 
+static bool lacks_servers(const struct survey *s)
+{
+    for (const struct running *r = s->all; r < s->all + s->count; r++)
+        if (r->is_server && r->program.level_max < s->level)
+            return true;
+    return false;
+}
+
+/* Before a migration there is no leader that could tell which release the chunkservers run. */
+static void require_servers(const char *cluster)
+{
+    (void)printf("Waiting for all servers to connect.\n");
+    (void)fflush(stdout);
+    struct blocking_client *client = open_admin(cluster);
+    uint64_t end_ms = loop_now_ms() + CONNECT_WAIT_MS;
+    struct survey s = take_survey(client, cluster);
+    while (lacks_servers(&s) && loop_now_ms() < end_ms) {
+        (void)usleep(PAUSE_US);
+        s = take_survey(client, cluster);
+    }
+    if (!lacks_servers(&s))
+        return;
+    print_behind(&s, s.level);
+    (void)fflush(stdout);
+    die(EXIT_PARTIAL, "the metadata is migrated, but some servers or disks have not connected, so "
+                      "files may be unavailable\n"
+                      "  install this release there, and restart them; then see: cairn health");
+}
+
 static int finish_upgrade(const char *cluster, enum consent consent)
 {
-    if (migrate_without_leader(cluster, consent))
-        return migrate_rejoin(cluster);
+    if (migrate_without_leader(cluster, consent)) {
+        int code = migrate_rejoin(cluster);
+        require_servers(cluster);
+        return code;
+    }
     struct blocking_client *client = open_admin(cluster);
     struct survey s = take_survey(client, cluster);
     finish(client, &s, consent);

@@ -60,6 +60,15 @@ static void ask_to_migrate(const struct member *one, uint32_t source, uint64_t t
     command_note_change();
 }
 
+/* Earlier releases do not know this request. This one does nothing for it, as it names no source.
+ */
+static bool runs_earlier_release(const struct member *one)
+{
+    return one->status == 0 && !member_is_outdated(one) &&
+           member_ask(one->key, one->address, MESSAGE(meta_migrate), MEMBER_ASK_MS, MSG_done_r,
+                      scratch_bytes(), &(struct err_text){""}) == -ERR_NOT_SUPPORTED;
+}
+
 /* ---- the source ---- */
 
 /* True if the node votes, by the list of this metaserver. */
@@ -92,14 +101,20 @@ static const struct member *choose_source(const struct members *all)
 }
 
 /* A metaserver with an empty log has lost its directory, and knows nothing. */
-static void require_voter(const struct member *one)
+static void require_voter(const struct member *one, const struct member *source)
 {
     if (one->status != 0)
         die(EXIT_REFUSED,
             "nothing was changed: m%u at %s may have the newest metadata (%s)\n"
             "  install Cairn %s there, and start it. If its disk is lost, start it with an empty "
-            "data directory; if the machine is, see: cairn meta recover",
-            one->node, one->address, one->why.text, this_program.release);
+            "data directory. If the machine is lost, do that on another one with the same address\n"
+            "  otherwise use cairn meta recover, and only on m%u, which is the newest survivor",
+            one->node, one->address, one->why.text, this_program.release, source->node);
+    if (runs_earlier_release(one))
+        die(EXIT_REFUSED,
+            "nothing was changed: m%u at %s still runs an earlier release\n"
+            "  install this release there, and restart it; then repeat: cairn upgrade finish",
+            one->node, one->address);
     if (!member_is_outdated(one) && one->said.last_index != 0)
         die(EXIT_REFUSED,
             "nothing was changed: m%u has current metadata, but there is no leader\n"
@@ -121,13 +136,15 @@ static void require_voters(const struct members *all, const struct member *sourc
                 "nothing was changed: the metaservers disagree about their members\n"
                 "  try: cairn upgrade finish --cluster %s",
                 source->address);
-        require_voter(one);
+        require_voter(one, source);
         voters++;
         outdated += member_is_outdated(one);
     }
     if (2 * outdated <= voters)
-        die(EXIT_REFUSED, "nothing was changed: too many metaservers have lost their data\n"
-                          "  see: cairn meta recover");
+        die(EXIT_REFUSED,
+            "nothing was changed: too many metaservers have lost their data\n"
+            "  use cairn meta recover, and only on m%u, which is the newest survivor",
+            source->node);
 }
 
 bool migrate_without_leader(const char *cluster, enum consent consent)
@@ -163,45 +180,66 @@ bool migrate_without_leader(const char *cluster, enum consent consent)
 /* ---- the others ---- */
 
 /* How many metaservers should vote: as many as before, if an outdated one tells that. An earlier
- * run may have ended before they could, so otherwise the largest odd number of those that respond.
- */
+ * run may have ended before they could, so otherwise the largest odd number, as after joins. */
 static unsigned voters_wanted(const struct members *all)
 {
-    unsigned responding = 0;
     for (const struct member *one = all->items; one < all->items + all->count; one++) {
         unsigned voters = 0;
         for (unsigned i = 0; member_is_outdated(one) && i < all->count; i++)
             voters += votes_for(one, all->items[i].node);
         if (voters == all->count)
             return voters;
-        responding += one->status == 0 || one->is_voter;
     }
-    return responding - (responding % 2 == 0);
+    return all->count - (all->count % 2 == 0);
 }
 
 static int promote(const char *cluster, const struct members *all)
 {
     unsigned voters = 0, wanted = voters_wanted(all);
-    int code = EXIT_GOOD;
+    const char *learners = "";
     for (unsigned i = 0; i < all->count; i++)
         voters += all->items[i].is_voter;
     for (const struct member *one = all->items; one < all->items + all->count; one++) {
-        if (one->is_voter || voters >= wanted || code != EXIT_GOOD)
+        if (one->is_voter)
             continue;
-        if (one->status != 0) {
-            (void)printf("m%u does not respond, and does not vote. Start it, and repeat this "
-                         "command; or remove it.\n",
-                         one->node);
+        if (one->status != 0 || voters >= wanted) {
+            learners = fmt("%s m%u", learners, one->node);
             continue;
         }
-        code = meta_add(cluster, one->node, one->address, WAIT_S, KEPT_BY_COMMAND);
+        int code = meta_add(cluster, one->node, one->address, WAIT_S, KEPT_BY_COMMAND);
+        if (code != EXIT_GOOD)
+            return code;
         voters++;
     }
-    return code;
+    if (voters < wanted)
+        return complain_text(EXIT_PARTIAL,
+                             "these metaservers do not respond, and have no vote:%s\n"
+                             "  start or remove them; then repeat: cairn upgrade finish",
+                             learners);
+    if (learners[0])
+        (void)printf("Without a vote:%s. An even number of voters survives no more failures. To "
+                     "give it a vote anyway, see: cairn meta add\n",
+                     learners);
+    return EXIT_GOOD;
 }
 
-/* A leader of the previous release may have raised a level just now. It would send an empty
- * metaserver its outdated checkpoint or log. */
+/* A leader of the previous release would send an empty metaserver its log from before the last
+ * raise of the level. Each metaserver may become the leader meanwhile. */
+static void require_this_release(const struct members *all)
+{
+    const char *behind = "";
+    for (const struct member *one = all->items; one < all->items + all->count; one++)
+        if (runs_earlier_release(one))
+            behind = fmt("%s m%u", behind, one->node);
+    if (behind[0])
+        die(EXIT_REFUSED,
+            "outdated metadata cannot be replaced while these metaservers run an earlier "
+            "release:%s\n  install this release there, and restart them, even if that interrupts "
+            "the quorum; then repeat: cairn upgrade finish",
+            behind);
+}
+
+/* The leader's checkpoint may still be from before the last raise of the level. */
 static void renew_checkpoint(const struct member *leader)
 {
     struct err_text why = {""};
@@ -212,21 +250,49 @@ static void renew_checkpoint(const struct member *leader)
             leader->node, why.text);
 }
 
+/* Waits until the metaserver has applied `index`, and counts in a quorum again if it is a voter.
+ * The wait has no limit while it and a leader respond. */
+static void await_caught_up(const char *cluster, uint32_t node, uint64_t index)
+{
+    const char *name = fmt("%u", node);
+    for (unsigned silences = 0; silences < LEADER_TRIES; (void)usleep(PAUSE_US)) {
+        struct members all;
+        (void)members_fetch(cluster, &all, &(struct err_text){""});
+        const struct member *one = members_find(&all, name);
+        bool runs = all.leader && one && one->status == 0 && !member_is_outdated(one);
+        bool has_caught_up =
+            runs && one->said.applied_index >= index && !(one->is_voter && one->is_joining);
+        members_release(&all);
+        if (has_caught_up)
+            return;
+        silences = runs ? 0 : silences + 1;
+    }
+    die(EXIT_PARTIAL,
+        "m%u has not fetched the metadata\n  see its log, and cairn meta ls; then repeat: cairn "
+        "upgrade finish",
+        node);
+}
+
 int migrate_rejoin(const char *cluster)
 {
     const struct members *all = await_leader(cluster, LEADER_TRIES);
     if (!all->leader)
         die(EXIT_NO_LEADER, "the cluster has no leader\n  see: cairn meta ls");
-    if (members_count_outdated(all) > 0)
+    if (members_count_outdated(all) > 0) {
+        require_this_release(all);
         renew_checkpoint(all->leader);
+    }
     for (const struct member *one = all->items; one < all->items + all->count; one++)
         if (member_is_outdated(one)) {
             (void)printf("m%u fetches the metadata from m%u.\n", one->node, all->leader->node);
             ask_to_migrate(one, all->leader->node, 0);
         }
     if (members_count_outdated(all) > 0)
-        (void)printf("Each of these metaservers keeps its old files in the subdirectory "
-                     "before-migration.1 of its data directory.\n");
+        (void)printf("Each of these metaservers keeps its old files in its data directory, in the "
+                     "subdirectory before-migration.N with the highest number.\n");
     (void)fflush(stdout);
+    for (const struct member *one = all->items; one < all->items + all->count; one++)
+        if (member_is_outdated(one))
+            await_caught_up(cluster, one->node, all->leader->said.commit_index);
     return promote(cluster, all);
 }

@@ -9,8 +9,8 @@
  * returns true. The cluster then has one voter. */
 bool migrate_without_leader(const char *cluster, enum consent consent);
 
-/* Lets the outdated metaservers fetch the leader's state, and vote again. The leader must have the
- * levels of this release. Returns an exit code. */
+/* Lets the outdated metaservers fetch the leader's state, and vote again. Refuses while another
+ * metaserver runs an earlier release. Returns an exit code. */
 int migrate_rejoin(const char *cluster);
 
 #endif

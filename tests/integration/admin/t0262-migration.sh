@@ -22,6 +22,9 @@ done
 unpack "$top/tests/golden/0.8.0-killed.tar.xz"
 as_then dev start m1 m2 > /dev/null
 refuse "a silent metaserver may be the newest" 7 'nothing was changed: m3 .* may have the newest' "$cairn" upgrade finish --yes
+cp "$work/step.out" "$work/said"
+check "the newest survivor is named" grep 'only on m[12], which is the newest survivor' "$work/said"
+refuse "and the end of each log" 5 'log of m2 ends in term [1-9][0-9]*, at entry [1-9]' "$cairn" meta ls
 as_then dev start m3 > /dev/null
 refuse "other commands name the migration" 5 'run: cairn upgrade finish' "$cairn" meta ls
 refuse "it asks first" 7 'cannot downgrade' "$cairn" upgrade finish
@@ -40,7 +43,24 @@ check "which are kept" eval '"$cairn" config ls | grep "trash_keep *1d" && is_as
 "$cairn" dev kill m3 > /dev/null
 rm -r "$D/m3/data" && tar -C "$D" -xf "$releases/0.7.0.tar.xz" m3/data
 check "an outdated directory returns" eval 'as_then dev start m3 && grep meta.outdated "$D/m3/log" && mkdir "$M/new" && sync "$M"'
-check "the same command lets it join" eval '"$cairn" upgrade finish --yes && wait_for 30 has_three_voters && "$cairn" fsck'
+check "the same command lets it join" eval '"$cairn" upgrade finish --yes && has_three_voters && "$cairn" fsck'
+
+unpack "$releases/0.6.1.tar.xz"
+as_then dev start m1 m2 m3 "${chunkservers[@]:1}" > /dev/null
+refuse "a chunkserver that has not connected is named" 6 'Not upgraded yet: c1 ' "$cairn" upgrade finish --yes
+
+# One voter and two learners, as after a command that was interrupted.
+unpack "$releases/0.6.1.tar.xz"
+as_then dev start m1 m2 m3 > /dev/null
+mkfifo "$work/progress"
+"$cairn" upgrade finish --yes > "$work/progress" 2> /dev/null &
+command=$!
+{ learner=$(sed -un '/ fetches the metadata/ { s/ .*//p; q }'); kill $command; } < "$work/progress"
+wait $command
+"$cairn" dev kill "$learner" > /dev/null
+check "cairn upgrade tells of a single voter" eval '"$cairn" upgrade | grep "Only 1 of 3"'
+refuse "a metaserver that stays without a vote is named" 6 "have no vote: $learner\$" "$cairn" upgrade finish --yes
+check "it votes after the next run" eval 'migrate && has_three_voters'
 
 unpack "$releases/0.6.1.tar.xz"
 for file in "$D"/m?/data/database/data.mdb; do dd if=/dev/urandom of="$file" bs=4k seek=20 count=4 conv=notrunc status=none; done

@@ -38,10 +38,12 @@ step_count() { stat -c %s "$work/steps"; }
 try_until() {
     local command
     : > "$work/steps"
+    : > "$work/said"
     STEPS=$work/steps KILL_AT=$1 LD_PRELOAD=$work/steps.so "$cairn" dev start m1 m2 m3 > /dev/null 2>&1
-    timeout 120 "$cairn" upgrade finish --yes >> "$work/said" 2>&1 &
+    timeout 120 "$cairn" upgrade finish --yes > "$work/said" 2>&1 &
     command=$!
-    while kill -0 $command 2> /dev/null && [ "$(step_count)" -lt "$1" ]; do sleep 0.02; done
+    # The chunkservers, for which the command waits at its end, do not run.
+    while kill -0 $command 2> /dev/null && [ "$(step_count)" -lt "$1" ] && ! grep -q '^Waiting for all' "$work/said"; do sleep 0.02; done
     kill $command 2> /dev/null
     wait $command
     "$cairn" dev kill all > /dev/null 2>&1

@@ -6,6 +6,7 @@
 #include "common/base/banned.h"
 
 struct rec_meta_status metas[3];
+uint32_t meta_count;
 struct rec_target_status targets[TARGETS_MAX];
 unsigned target_count;
 struct msg_status_r status;
@@ -14,6 +15,7 @@ struct health_report judged;
 
 void healthy(void)
 {
+    meta_count = 3;
     for (unsigned i = 0; i < 3; i++)
         metas[i] = (struct rec_meta_status){
             .voter = 1, .node = i + 1, .address = slice_str("127.0.0.1:7001"), .up = 1};
@@ -36,7 +38,7 @@ struct health_report judge(void)
     struct msg_job_list_r jobs;
     struct msg_status_r decoded;
     health_release(&judged);
-    status.metas = (struct wire_list){.count = 3, .items = metas};
+    status.metas = (struct wire_list){.count = meta_count, .items = metas};
     status.targets = (struct wire_list){.count = target_count, .items = targets};
     encode_status_r(&bytes, &status);
     CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &decoded), 0);

@@ -7,6 +7,7 @@
 
 enum { TARGETS_MAX = 40 };
 extern struct rec_meta_status metas[3];
+extern uint32_t meta_count;
 extern struct rec_target_status targets[TARGETS_MAX];
 extern unsigned target_count;
 extern struct msg_status_r status;

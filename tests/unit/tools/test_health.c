@@ -315,6 +315,8 @@ static void one_voter_on_three_machines_is_an_alarm(void)
 {
     healthy();
     metas[1].voter = metas[2].voter = 0;
+    expect_one(HEALTH_WARN, "FEW_METASERVERS  only 1 of 3");
+    meta_count = 2;
     targets[2] = targets[1];
     targets[2].name = slice_str("c3");
     target_count = 3;
@@ -325,6 +327,7 @@ static void one_voter_on_three_machines_is_an_alarm(void)
     CU_ASSERT_EQUAL(judge().line_count, 0);
     targets[2].address = slice_str("10.0.0.3:7101");
     expect_one(HEALTH_WARN, "FEW_METASERVERS  only 1 metaserver votes");
+    meta_count = 3;
     metas[1].voter = metas[2].voter = 1;
     CU_ASSERT_EQUAL(judge().line_count, 0);
     healthy(); /* two servers whose small third machine was removed */
