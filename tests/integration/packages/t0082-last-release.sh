@@ -94,9 +94,6 @@ check "the metadata is sound" "$new" fsck --cluster "$D"
 . "$lib/archives.sh"
 unpack "$top/tests/golden/releases/0.8.1.tar.xz"
 check "the last release finishes an upgrade" eval '"$old" dev up --dir "$D" && wait_for 60 "$old" upgrade finish --yes'
-"$old" dev kill m1 > /dev/null && cp -a "$D/m1/data" "$work/m1" && rm "$D/m1/data/database.state" && "$new" dev start m1 > /dev/null
-refuse "an outdated metaserver is not emptied beside the last release" 7 'run an earlier release: m2 m3' "$new" upgrade finish --yes
-"$new" dev kill m1 > /dev/null && rm -r "$D/m1/data" && mv "$work/m1" "$D/m1/data" && "$old" dev start m1 > /dev/null
 truncate -s 0 "$D"/m?/log
 has_checkpointed() { [ "$(grep -l checkpoint.done "$D"/m?/log | wc -l)" = 3 ]; }
 check "this tree follows at once, without a migration" eval 'roll "$new" m1 m2 m3 && ! grep meta.outdated "$D"/m?/log'
@@ -106,3 +103,9 @@ rm -r "$D"/m[12]/data/database* "$D/m3/data"
 cluster_up
 check "so it can rebuild its databases" is_as_listed
 check "and an empty metaserver is sent no outdated entry" wait_for 30 has_three_voters
+
+# Without its database, a metaserver is outdated. A leader of the last release would send it the old log.
+unpack "$top/tests/golden/releases/0.8.1.tar.xz"
+check "the last release finishes that upgrade again" eval '"$old" dev up --dir "$D" && wait_for 60 "$old" upgrade finish --yes'
+"$old" dev kill m1 > /dev/null && rm "$D/m1/data/database.state" && "$new" dev start m1 > /dev/null
+refuse "an outdated metaserver is not emptied beside it" 7 'run an earlier release: m2 m3' "$new" upgrade finish --yes
