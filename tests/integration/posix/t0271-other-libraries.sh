@@ -52,7 +52,8 @@ install_with current "$current"
 check "libfuse 3.18.3 mounts" "$program" "$D" "$at"
 check "and serves again" serves fourth
 
-# A new leader does not know the free space until a chunkserver reports.
-{ sync "$at/fourth" && "$cairn" dev kill --dir "$D" c1 m1 && "$cairn" dev start --dir "$D" m1; } > /dev/null
-check "the trial needs no chunkserver" eval 'wait_for 30 mkdir "$at/later" && timeout 20 "$real" --replace "$at"'
+# Without its saved figures, a new leader does not know the free space until a chunkserver reports.
+{ sync "$at/fourth" && "$cairn" dev kill --dir "$D" c1 m1 && rm -f "$D/m1/data/disks.figures" && "$cairn" dev start --dir "$D" m1; } > /dev/null
+check "a new leader, and no chunkserver" wait_for 30 mkdir "$at/later"
+check "the trial needs none" timeout 20 "$real" --replace "$at"
 "$cairn" dev start --dir "$D" c1 > /dev/null
