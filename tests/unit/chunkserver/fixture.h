@@ -24,6 +24,7 @@ struct leader {
     uint64_t past_incarnation; /* these and older ones know a newer state; 0 = nobody */
     bool mute;                 /* heartbeats are not answered */
     bool holds_deletes, frees_space;
+    bool tells_time;         /* without it, no target purges trash/ */
     bool holds_registration; /* the next one, for the test to answer */
     struct rpc_request *registration;
     struct rec_export_bytes room; /* the share of one export; export_id 0 = none has a limit */

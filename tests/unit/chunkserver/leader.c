@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "tests/lib/test_key.h"
 #include "tests/unit/chunkserver/fixture.h"
 #include "common/base/banned.h"
@@ -79,6 +80,7 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .client_level = l->admits_old_clients ? this_program.level_min - 1
                                                                       : LEVEL_OF_CLIENTS,
                                 .scrub_every_ms = l->scrub_every_ms,
+                                .time_ns = l->tells_time ? wall_cluster_ns() : 0,
                                 .holds_deletes = l->holds_deletes,
                                 .frees_space = l->frees_space};
     CHECK(decode_heartbeat(q->body, &m) == 0);

@@ -158,7 +158,7 @@ static void giver_looks_twice(void)
 static void nothing_goes_while_deletes_are_held(void)
 {
     f.stray_grace_ms = 1;
-    f.leader.holds_deletes = true;
+    f.leader.holds_deletes = f.leader.tells_time = true;
     cluster_start(2, 1);
     CU_ASSERT_EQUAL(chunks_write(MOVED, 50, CHUNKS), 0);
     uint64_t purge_due_ms = f.servers[0]->housekeeping.purge_due_ms = loop_now_ms();
@@ -168,6 +168,8 @@ static void nothing_goes_while_deletes_are_held(void)
     CU_ASSERT_EQUAL(f.servers[0]->housekeeping.purge_due_ms, purge_due_ms);
     f.leader.holds_deletes = false;
     CU_ASSERT_TRUE(run_until(nothing_is_left, 20000));
+    run_ms(2000);
+    CU_ASSERT_NOT_EQUAL(f.servers[0]->housekeeping.purge_due_ms, purge_due_ms);
 }
 
 static bool tables_are_kept(void)
