@@ -81,7 +81,7 @@ static void dead_disk_is_noticed_without_writes(void)
 {
     f.probe_ms = 200;
     cluster_start(2, 2);
-    run_ms(1000);
+    run_ms(5000); /* a new target has writes of its own, such as its journal */
     fault_kill(dir_of(1));
     CU_ASSERT_TRUE(run_until(one_has_failed, 8000));
     fault_clear();
