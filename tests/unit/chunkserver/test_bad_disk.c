@@ -316,8 +316,7 @@ static void write_into_a_bad_block_of_one_copy(void)
     CU_ASSERT_EQUAL(write_a_byte(), 0);
 }
 
-/* Zeros change the length and no CRC, so the resync does not send the bad block. It must end all
- * the same. */
+/* Zeros change the length and no CRC. The resync must end although the last block is bad. */
 static void zeros_into_a_bad_last_block(void)
 {
     static const uint8_t zeros[100];

@@ -204,6 +204,25 @@ static void behind_a_lost_end(void)
     CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
 }
 
+/* The last block rots after the resync has compared it. It stays bad until it is repaired. */
+static void copy_ends_at_a_rotted_block(void)
+{
+    const uint32_t end = BLOCK_SIZE + 100;
+    struct chunk_id id = id_of(9);
+    struct store_entry e;
+    fill(data, end, 9);
+    CU_ASSERT_EQUAL(put(9, 0, data, end, 1), 0);
+    damage(9, 4096 + BLOCK_SIZE + 5, 1);
+    CU_ASSERT_EQUAL(store_end_copy(f.store, &id, end + 100, (struct chunk_version){0}, NULL), 0);
+    CU_ASSERT_EQUAL(store_set_version(f.store, &id, (struct chunk_version){1, 2}), 0);
+    CU_ASSERT(store_stat(f.store, &id, &e) == 0 && e.length == end + 100);
+    CU_ASSERT(is_block(9, 0, data) && is_lost(9, 1));
+    damage(9, 4096 + BLOCK_SIZE + 5, 1); /* undoes it: the block has kept its CRC */
+    memset(data + end, 0, 2 * BLOCK_SIZE - end);
+    CU_ASSERT(is_block(9, 1, data + BLOCK_SIZE));
+    CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
+}
+
 /* D2: a block that was fetched for the content of before does not cover a newer one that a resync
  * has brought meanwhile, be it by its CRC or, where that is lost, by the version. */
 static void late_repair_is_refused(void)
@@ -365,6 +384,7 @@ static void clearing_survives_a_power_cut(void)
     T(written_anew)                   \
     T(cut_through_a_loss)             \
     T(behind_a_lost_end)              \
+    T(copy_ends_at_a_rotted_block)    \
     T(late_repair_is_refused)         \
     T(what_a_loss_has_put_away_stays) \
     T(clearing_survives_a_power_cut)  \
