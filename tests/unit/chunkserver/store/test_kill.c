@@ -160,10 +160,8 @@ static void *overwrite_block_2(void *arg)
     _exit(0);
 }
 
-/* D35. The header keeps that over a second start. */
-static void kill_tears_only_the_write_under_way(void)
+static void reopen_killed_within_a_write(void)
 {
-    struct chunk_id id = id_of(1);
     int status = -1;
     fill(data, 4 * BLOCK_SIZE, 1);
     CU_ASSERT_EQUAL(put_sync(1, 0, data, 4 * BLOCK_SIZE, 1), 0);
@@ -173,6 +171,13 @@ static void kill_tears_only_the_write_under_way(void)
         end_within_a_write();
     CU_ASSERT(waitpid(pid, &status, 0) == pid && status == 0);
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
+}
+
+/* D35. The header keeps that over a second start. */
+static void kill_tears_only_the_write_under_way(void)
+{
+    struct chunk_id id = id_of(1);
+    reopen_killed_within_a_write();
     for (uint32_t block = 0; block < 4; block++) {
         if (block == 1) {
             CU_ASSERT_EQUAL_FATAL(store_close(f.store), 0);
@@ -181,6 +186,16 @@ static void kill_tears_only_the_write_under_way(void)
         damage(1, (1 + block) * BLOCK_SIZE, 1);
         CU_ASSERT_EQUAL(store_accept_block(f.store, &id, block), block == 2 ? 0 : -ERR_REFUSED);
     }
+}
+
+/* D31: a block that may be torn, but passes its CRC, is as new as the chunk's version. */
+static void kill_leaves_no_old_block(void)
+{
+    struct store_read r;
+    reopen_killed_within_a_write();
+    CU_ASSERT_EQUAL(suspect_count(), 1);
+    CU_ASSERT_EQUAL_FATAL(get(1, 2 * BLOCK_SIZE, BLOCK_SIZE, back, &r, NULL), 0);
+    CU_ASSERT_FALSE(r.may_be_old);
 }
 
 /* D35: a second stop adds its own blocks to what may be torn, and no others. */
@@ -204,6 +219,7 @@ static void second_stop_excuses_no_rot(void)
 
 #define TESTS(T)                  \
     T(killed_in_the_middle)       \
+    T(kill_leaves_no_old_block)   \
     T(second_stop_excuses_no_rot) \
     T(kill_tears_only_the_write_under_way)
 CU_TestInfo store_kill_tests[] = {
