@@ -2,6 +2,7 @@
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/fs/quotas/sums.h"
 #include "metaserver/fs/restore/restore.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
@@ -90,6 +91,21 @@ static void a_restored_standby_may_have_half_a_round(void)
         CU_ASSERT_EQUAL(fs_site_may_have_half_round(m.view), is_standby);
         machine_stop(&m);
     }
+}
+
+/* Q10: the sessions end, so their orphans are no longer charged. */
+static void orphans_leave_their_quota(void)
+{
+    machine_start(&m, kv_mem_create());
+    form(COPIES);
+    uint64_t dir = machine_make(&m, ROOT, ROOT_INODE, "d", S_IFDIR | 0755);
+    CU_ASSERT_EQUAL(APPLY(&m, quota_change, dir, 1000, 4, S("/d"), true, m.session), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, dir, .flags = OPEN_NAMELESS), 0);
+    CU_ASSERT_EQUAL(sums_get(m.view, dir).total.orphans.files, 1);
+    struct shard_table table = kept_table();
+    restore(&table, &(struct fs_seen){.index = 1000, .term = 5});
+    CU_ASSERT_EQUAL(sums_get(m.view, dir).total.orphans.files, 0);
+    machine_stop(&m);
 }
 
 static uint32_t promotion_of_session(void)
@@ -479,6 +495,7 @@ CU_TestInfo restore_tests[] = {
     {"another_restore_is_the_last_resort", another_restore_is_the_last_resort},
     {"a_restored_mirror_is_read_only", a_restored_mirror_is_read_only},
     {"a_restored_standby_may_have_half_a_round", a_restored_standby_may_have_half_a_round},
+    {"orphans_leave_their_quota", orphans_leave_their_quota},
     {"a_restore_ends_all_file_handles", a_restore_ends_all_file_handles},
     {"a_new_cluster_has_other_file_handles", a_new_cluster_has_other_file_handles},
     {"lost_chunks_are_dead", lost_chunks_are_dead},
