@@ -3,6 +3,7 @@
 #include "tests/sim/mirror/steps.h"
 
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -274,7 +275,29 @@ static void damaged_standby(void)
     insist_at(now.standby, "ls cairn:/in/newer");
 }
 
-/* A repair that is killed has emptied the file, and holes are readable. */
+/* The caller destroys the process, and resets the link. */
+static struct process *start_slow_round(unsigned link_mbit)
+{
+    const char *argv[] = {"cairn", "mirror", "run", "--once", "--cluster", now.standby->cluster,
+                          NULL};
+    now.standby->admin.host->link_mbit = link_mbit;
+    return process_start(now.standby->admin.host, &(struct process_options){.argv = argv});
+}
+
+/* Kills a round when it has emptied the damaged file. Holes are readable, so no search finds it. */
+static void kill_repair_of_emptied_file(void)
+{
+    struct process *round = start_slow_round(8);
+    do {
+        EXPECT(process_wait(round, 4 * SECOND) == PROCESS_RUNS);
+        (void)cairn_at(now.standby, HOUR, "damage ls");
+    } while (strstr(said, "/in/f"));
+    EXPECT(strstr(said, "in a snapshot") && process_status(round) == PROCESS_RUNS);
+    process_destroy(round);
+    now.standby->admin.host->link_mbit = 0;
+}
+
+/* A repair is killed while it patches the file, and again while it writes it anew. */
 static void killed_repair(void)
 {
     found(1, 1, 4096 * MIB);
@@ -290,7 +313,24 @@ static void killed_repair(void)
     now.standby->admin.host->link_mbit = 8;
     EXPECT(cairn_at(now.standby, world_between(8, 16) * SECOND, "mirror run --once") >=
            PROCESS_SIGNALED);
+    kill_repair_of_emptied_file();
+    expect_equal_and_sound();
+}
+
+/* M8: a round hangs, and its connections stay open. It continues after the next one. */
+static void stopped_round(void)
+{
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 3 * MIB) == 0);
+    struct process *round = start_slow_round(2);
+    EXPECT(process_wait(round, 6 * SECOND) == PROCESS_RUNS);
+    process_signal(round, SIGSTOP);
     now.standby->admin.host->link_mbit = 0;
+    EXPECT(cairn_at(now.standby, MINUTE, "mirror run --once") == EXIT_GOOD);
+    process_signal(round, SIGCONT);
+    EXPECT(process_wait(round, MINUTE) != PROCESS_RUNS &&
+           strstr(process_output(round), "the session has expired"));
+    process_destroy(round);
     expect_equal_and_sound();
 }
 
@@ -524,6 +564,7 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"reverted_source", reverted_source},
                                         {"damaged_standby", damaged_standby},
                                         {"killed_repair", killed_repair},
+                                        {"stopped_round", stopped_round},
                                         {"known_files", known_files},
                                         {"failing_tree", failing_tree},
                                         {"link_out_of_the_tree", link_out_of_the_tree},
