@@ -359,7 +359,10 @@ static void a_leader_with_a_slow_link_steps_down(void)
     slow->host->delay_us = 50 * MS;
     world_sleep_us(20 * SECOND);
     EXPECT(watch.leader == slow);
-    slow->host->delay_us = world_between(170 * MS, 600 * MS);
+    /* In steps, because the followers would take one large step for silence. */
+    for (uint64_t last_us = world_between(170 * MS, 600 * MS); slow->host->delay_us < last_us;
+         world_sleep_us(100 * MS))
+        slow->host->delay_us += 20 * MS;
     world_sleep_us(20 * SECOND);
     struct machine *next = watch.leader;
     EXPECT(next && next != slow);
