@@ -127,12 +127,15 @@ static void lost_is_not_accepted(void)
 {
     struct chunk_id id = id_of(4);
     bool given_up;
-    lose_file(4, false);
-    CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
-    reopen_killed();
-    CU_ASSERT_EQUAL(suspect_count(), 1);
-    CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 5), -ERR_REFUSED);
-    CU_ASSERT(is_lost(4, 5));
+    for (unsigned is_cut = 0; is_cut < 2; is_cut++) { /* a power cut excuses any block of zeros */
+        lose_file(4, false);
+        CU_ASSERT_EQUAL(store_give_up(f.store, &id, &given_up), 0);
+        (is_cut ? reopen_after_cut : reopen_killed)();
+        CU_ASSERT_EQUAL(suspect_count(), 1);
+        CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 5), -ERR_REFUSED);
+        CU_ASSERT(is_lost(4, 5));
+        CU_ASSERT_EQUAL(store_delete(f.store, &id, false), 0);
+    }
 }
 
 /* What is written over a loss is good again, the rest stays lost; truncate and delete end it. */
