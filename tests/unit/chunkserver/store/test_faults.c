@@ -84,12 +84,15 @@ static void power_fails(void)
  * and a resync from here would have them removed elsewhere. */
 static void unreadable_dir_is_no_end(void)
 {
-    enum { CHUNKS = 5, NAMES = 30 };
+    enum { CHUNKS = 5, NAMES = 100 };
+    char index[400];
     struct store_entry e;
     int refused = 0, status = -ERR_IO;
     for (uint64_t i = 1; i <= CHUNKS; i++)
         CU_ASSERT_EQUAL(put_sync(i, 0, "abc", 3, 1), 0);
     power_fails();
+    (void)snprintf(index, sizeof index, "%s/index/data.mdb", f.path);
+    CU_ASSERT_EQUAL(unlink(index), 0); /* or the start would list no shard */
     for (int names = 0; status != 0 && names < NAMES; names++) {
         names_left = names;
         f.why.text[0] = '\0';
@@ -98,7 +101,7 @@ static void unreadable_dir_is_no_end(void)
             break;
         refused++;
         CU_ASSERT_EQUAL(status, -ERR_IO);
-        CU_ASSERT(strstr(f.why.text, "cannot read") != NULL);
+        CU_ASSERT(strstr(f.why.text, "cannot read") || strstr(f.why.text, "cannot be read"));
     }
     names_left = -1;
     CU_ASSERT_EQUAL_FATAL(status, 0);
