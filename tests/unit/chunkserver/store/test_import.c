@@ -126,6 +126,25 @@ static void bad_block_of_the_winner(void)
     CU_ASSERT_EQUAL(store_accept_block(f.store, &id, 100), -ERR_REFUSED);
 }
 
+/* H7, D59: adding the polynomial of CRC-32 keeps the CRC, so that alone proves no older block. */
+static void equal_crc_proves_no_own_block(void)
+{
+    static const uint8_t polynomial[] = {0x41, 0x06, 0x71, 0xdb, 0x01};
+    struct chunk_id id = id_of(1);
+    uint8_t *twin = old + 2 * BLOCK_SIZE;
+    write_new();
+    reopen_clean();
+    damage(1, HEADER + 2 * BLOCK_SIZE, 1);
+    export_and_go_back();
+    memcpy(twin, fresh + 2 * BLOCK_SIZE, BLOCK_SIZE);
+    for (size_t i = 0; i < sizeof polynomial; i++)
+        twin[100 + i] ^= polynomial[i];
+    CU_ASSERT_EQUAL(chunk_block_crc(&id, 2, twin), crcs[2]);
+    CU_ASSERT_EQUAL(put_sync(1, 2 * BLOCK_SIZE, twin, BLOCK_SIZE, 4), 0);
+    CU_ASSERT_EQUAL(store_import_end(import(BLOCKS)), 0);
+    CU_ASSERT_EQUAL(read_block(2), -ERR_CORRUPT);
+}
+
 /* A torn block stays one, and its chunk a suspect: as if the winner had returned first. */
 static void torn_block_of_the_winner(void)
 {
@@ -191,13 +210,14 @@ static void label_tells_what_is_flushed(void)
     CU_ASSERT(store_flushed_index(f.store) == 40 && f.info.number == 7);
 }
 
-#define TESTS(T)                  \
-    T(import_is_the_same_copy)    \
-    T(import_is_all_or_nothing)   \
-    T(bad_block_of_the_winner)    \
-    T(torn_block_of_the_winner)   \
-    T(import_checks_its_blocks)   \
-    T(version_follows_its_blocks) \
+#define TESTS(T)                     \
+    T(import_is_the_same_copy)       \
+    T(import_is_all_or_nothing)      \
+    T(bad_block_of_the_winner)       \
+    T(equal_crc_proves_no_own_block) \
+    T(torn_block_of_the_winner)      \
+    T(import_checks_its_blocks)      \
+    T(version_follows_its_blocks)    \
     T(label_tells_what_is_flushed)
 CU_TestInfo store_import_tests[] = {
 #define T(name) {#name, name},
