@@ -310,6 +310,23 @@ static void record_with_one_old_sector_is_torn(void)
     }
 }
 
+/* D81: the disk has dropped a write. The page looks unused, and only a later claim tells. */
+static void missing_durable_entry_refuses_the_start(void)
+{
+    enum { RECORD_PAGES = 3 };
+    uint8_t old[JOURNAL_PAGE];
+    set_up_with_journal();
+    uint64_t offset = (current_area() + RECORD_PAGES) * JOURNAL_PAGE;
+    (void)put(1, 0, 1, 'a');
+    (void)files_read(fixture_host(), JOURNAL, offset, old, sizeof old);
+    (void)put(2, 0, 1, 'b');
+    (void)put(3, 0, 1, 'c');
+    cut_power();
+    files_overwrite(fixture_host(), JOURNAL, offset, slice_of(old, sizeof old));
+    CU_ASSERT_EQUAL(start(), -ERR_REFUSED);
+    tear_down();
+}
+
 /* Without the void, the record of the file's creation would replace the flushed file. */
 static void damaged_last_void_refuses_the_start(void)
 {
@@ -591,6 +608,7 @@ CU_TestInfo journal_tests[] = {
     {"only_damage_to_live_entries_refuses_the_start",
      only_damage_to_live_entries_refuses_the_start},
     {"record_with_one_old_sector_is_torn", record_with_one_old_sector_is_torn},
+    {"missing_durable_entry_refuses_the_start", missing_durable_entry_refuses_the_start},
     {"damaged_last_void_refuses_the_start", damaged_last_void_refuses_the_start},
     {"damaged_first_entry_of_an_area_refuses_the_start",
      damaged_first_entry_of_an_area_refuses_the_start},
