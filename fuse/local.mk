@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libfuseroom.a
 %C%_libfuseroom_a_SOURCES = \
     %D%/mount.c %D%/mount.h \
+    %D%/stall_log.c %D%/stall_log.h \
     %D%/succession.c %D%/succession.h \
     %D%/trial.c %D%/trial.h \
     %D%/kernel/barrier.c %D%/kernel/barrier.h \

@@ -84,7 +84,8 @@ cairn client ls > cluster/clients.txt
 # The cluster's id is the snapshots' host. So a new, empty cluster never pushes out those of a lost one.
 host=$(grep -oE 'cairn-[0-9a-f]{8}' <<< "$backup")
 
-cairn-mount /etc/cairn "$PWD/live" -o ro,live_inodes,name=offsite
+# Soft: while the cluster is down, the run must fail and say so.
+cairn-mount /etc/cairn "$PWD/live" -o ro,soft,live_inodes,name=offsite
 bound=()
 trap 'for place in "${bound[@]}"; do umount -il "$place" || true; done; umount -l live' EXIT
 is_live=false

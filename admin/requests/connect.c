@@ -18,8 +18,13 @@ int cluster_of_fd(int fd, char ret_cluster[CLUSTER_TEXT_MAX])
 {
     char path[FD_PATH_SIZE], text[CLUSTER_TEXT_MAX];
     uid_t owner;
-    ssize_t size = getxattr(fd_path(fd, path), "user.cairn.cluster", text, sizeof text - 1);
-    if (size <= 0 || !dir_is_in_cairn(fd, &owner) || (owner != 0 && owner != geteuid()))
+    if (!dir_is_in_cairn(fd, &owner) || (owner != 0 && owner != geteuid()))
+        return -ERR_NO_ENTRY;
+    /* Only the first name needs no cluster. A mount of release 0.9.1 has only the second. */
+    ssize_t size = getxattr(fd_path(fd, path), "system.cairn.cluster", text, sizeof text - 1);
+    if (size < 0)
+        size = getxattr(path, "user.cairn.cluster", text, sizeof text - 1);
+    if (size <= 0)
         return -ERR_NO_ENTRY;
     (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", (int)size, text);
     return 0;

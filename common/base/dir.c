@@ -1,5 +1,5 @@
 /* Helpers for local directories, files and mount points. */
-#define _GNU_SOURCE /* gettid */
+#define _GNU_SOURCE /* gettid, statx */
 #include "common/base/dir.h"
 
 #include <dirent.h>
@@ -11,7 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "common/base/banned.h"
@@ -151,12 +150,14 @@ bool dir_is_in_cairn(int fd, uid_t *ret_owner)
 {
     char device[32], *line = NULL;
     size_t capacity = 0;
-    struct stat st;
+    struct statx st;
     bool is_found = false;
-    FILE *mounts = fstat(fd, &st) == 0 ? fopen("/proc/self/mountinfo", "re") : NULL;
+    /* With these arguments, the kernel does not ask the mount, which may wait for its cluster. */
+    bool is_known = statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) == 0;
+    FILE *mounts = is_known ? fopen("/proc/self/mountinfo", "re") : NULL;
     if (!mounts)
         return false;
-    (void)snprintf(device, sizeof device, " %u:%u ", major(st.st_dev), minor(st.st_dev));
+    (void)snprintf(device, sizeof device, " %u:%u ", st.stx_dev_major, st.stx_dev_minor);
     while (!is_found && getline(&line, &capacity, mounts) > 0)
         is_found = is_cairn_line(line, device, ret_owner);
     free(line);

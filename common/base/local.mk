@@ -30,6 +30,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/map.c %D%/map.h \
     %D%/memory.c %D%/memory.h \
     %D%/metrics.h \
+    %D%/mount_sync.c %D%/mount_sync.h \
     %D%/prng.c %D%/prng.h \
     %D%/retention.c %D%/retention.h \
     %D%/span.c %D%/span.h \

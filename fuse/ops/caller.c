@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/capability.h>
 #include <pthread.h>
 #include <semaphore.h>
@@ -309,4 +310,27 @@ bool caller_has_mounts_in(pid_t pid, const uint32_t device[2])
     free(line);
     (void)fclose(mounts);
     return has_one;
+}
+
+bool caller_names_only(pid_t pid, const char *path)
+{
+    char words[PATH_MAX];
+    (void)snprintf(words, sizeof words, "/proc/%d/cmdline", (int)pid);
+    int fd = open(words, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    ssize_t size = read(fd, words, sizeof words);
+    (void)close(fd);
+    if (size <= 0 || size == sizeof words || words[size - 1] != '\0')
+        return false;
+    size_t length = strlen(path);
+    bool is_named = false;
+    for (const char *at = strchr(words, '\0') + 1; at < words + size; at = strchr(at, '\0') + 1) {
+        if (*at == '-')
+            continue;
+        is_named = strncmp(at, path, length) == 0 && (!at[length] || strcmp(at + length, "/") == 0);
+        if (!is_named)
+            return false;
+    }
+    return is_named;
 }

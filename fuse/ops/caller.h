@@ -34,6 +34,8 @@ unsigned caller_groups_of_any(pid_t pid, uint32_t *ret_groups, unsigned count_ma
 /* SIGKILL is pending. The kernel turns each signal that ends a process without a core into that.
  * False for a thread that is not to be seen from here (pid 0). */
 bool caller_is_dying(pid_t pid);
+/* True if each argument of its program is an option or this path, perhaps with a final slash. */
+bool caller_names_only(pid_t pid, const char *path);
 /* The parent of its process; 0 if there is none. */
 pid_t caller_parent(pid_t pid);
 /* It is in the pid namespace of this process, and so in no other container. */

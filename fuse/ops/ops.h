@@ -22,6 +22,8 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name);
 
 /* ops_mount.c */
+/* True if this getattr must fail at once, so that umount(8) reaches its helper. */
+bool ops_is_getattr_of_umount(fuse_req_t req, fuse_ino_t inode);
 void ops_statfs(fuse_req_t req, fuse_ino_t inode);
 void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
                struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
@@ -48,6 +50,8 @@ void ops_readdirplus(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset
                      struct fuse_file_info *fi);
 void ops_releasedir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi);
+/* The request for the size of MOUNT_SYNC_XATTR. */
+void ops_sync_by_path(fuse_req_t req, fuse_ino_t inode);
 /* It comes as ACCESS (protocol.h). */
 void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused);
 

@@ -306,6 +306,37 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
         client_write_out(r->m->client, false, on_synced, r);
 }
 
+/* Reports what on_synced would for a new descriptor, whose `losses_told` is in r->offset. */
+static void on_synced_by_path(void *arg, int status)
+{
+    struct request *r = arg;
+    if (r->req) {
+        bool is_lost = client_has_lost(r->m->client, &r->offset);
+        is_lost |= client_take_directory_loss(r->m->client, r->inode);
+        is_lost |= client_take_directory_loss(r->m->client, ROOT_INODE);
+        status = is_lost ? -ERR_IO : status;
+    }
+    if (status != 0 || !r->req)
+        request_end_status(r, status);
+    else
+        respond_xattr(request_end(r), 0);
+}
+
+static void sync_by_path(void *arg)
+{
+    struct request *r = arg;
+    if (!request_end_if_over(r))
+        client_sync_all(r->m->client, on_synced_by_path, r);
+}
+
+void ops_sync_by_path(fuse_req_t req, fuse_ino_t inode)
+{
+    struct request *r = request_new(req);
+    r->inode = inode;
+    r->offset = client_losses_told(r->m->client);
+    write_backs_await(r, 0, sync_by_path);
+}
+
 /* The kernel may not pass an error of syncfs on. So this does not clear a loss, and the next fsync
  * of a directory still reports it. */
 void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused)

@@ -324,6 +324,10 @@ static void on_attr_before_size(void *arg, int status, const struct wire_attr *a
  * have the size that a program gets, because the program may map that many bytes. */
 void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
+    if (ops_is_getattr_of_umount(req, inode)) {
+        respond_error(req, err_errno(-ERR_NOT_SUPPORTED));
+        return;
+    }
     struct client_caller who = request_anybody(req);
     struct request *r = request_new(req);
     (void)fi;

@@ -3,7 +3,9 @@
 
 #include <errno.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
+#include "client/api/page_cache.h"
 #include "client/api/trash_ioctl.h"
 #include "client/api/write_out_ioctl.h"
 #include "fuse/ops/caller.h"
@@ -39,9 +41,26 @@ static void on_statfs(void *arg, int status, const struct client_statfs *s)
     respond_statfs(req, &out);
 }
 
+static bool has_umount_helper(void)
+{
+    return access("/sbin/umount.fuse.cairn", X_OK) == 0;
+}
+
+/* Before util-linux 2.39, umount begins with a stat of a full path. That would wait silently for a
+ * cluster that is down. After an error it goes on to the helper, which says what it waits for. A
+ * walk to another mount below this one sends the same request, and must not fail. */
+bool ops_is_getattr_of_umount(fuse_req_t req, fuse_ino_t inode)
+{
+    struct mount *m = request_mount(req);
+    pid_t thread = fuse_req_ctx(req)->pid;
+    return inode == FUSE_ROOT_ID && !client_attr_is_current(m->client, inode) &&
+           caller_is_named(thread, "umount") && caller_names_only(thread, m->mount_point) &&
+           has_umount_helper();
+}
+
 static void on_written_for_umount(void *arg, int status)
 {
-    (void)status; /* umount.fuse.cairn reports it */
+    (void)status; /* umount would ignore it */
     request_end_status(arg, -ERR_NOT_SUPPORTED);
 }
 
@@ -52,18 +71,20 @@ static void sync_for_umount(void *arg)
         client_sync_all(r->m->client, on_written_for_umount, r);
 }
 
-/* The statfs of umount(8) is special. The kernel does not wait for the mount at an unmount, so
- * unsent changes could be lost (L29). But umount first asks statfs for the type, so the mount syncs
- * everything then. It then refuses the request: with a reply, umount would assume a generic FUSE
- * mount, and skip the helper umount.fuse.cairn. */
+/* The statfs of umount(8) is special. The mount refuses it: with a reply, umount would assume a
+ * generic FUSE mount, and skip the helper umount.fuse.cairn. The kernel does not wait for the mount
+ * at an unmount, so without that helper unsent changes could be lost (L29). The mount then syncs
+ * everything before it refuses. */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
 {
     const struct fuse_ctx *context = fuse_req_ctx(req);
     const struct client_caller who = {.uid = context->uid, .gid = context->gid};
-    if (caller_is_named(context->pid, "umount"))
-        write_backs_await(request_new(req), 0, sync_for_umount);
-    else
+    if (!caller_is_named(context->pid, "umount"))
         client_statfs(request_mount(req)->client, &who, inode, on_statfs, request_new(req));
+    else if (has_umount_helper())
+        respond_error(req, err_errno(-ERR_NOT_SUPPORTED));
+    else
+        write_backs_await(request_new(req), 0, sync_for_umount);
 }
 
 static void on_written_out(void *arg, int status)

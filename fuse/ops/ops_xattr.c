@@ -2,8 +2,10 @@
  *   user.cairn.cluster   by which `cairn` finds the cluster of a path; read only
  *   user.cairn.disks     the class of disks; read only
  *   user.cairn.replicas  the number of copies; to set it on a file with data copies the data
+ *   system.cairn.cluster the first again; the kernel checks no mode for it, so it never waits
  *   system.cairn.options of the mount; read only
  *   system.cairn.origin  by which `cairn` sees that its key shows the same tree; read only
+ *   system.cairn.sync    see mount_sync.h
  * None is listed: `cp -a` would try to copy them. */
 #include "fuse/ops/ops.h"
 
@@ -14,6 +16,7 @@
 #include "client/api/page_cache.h"
 #include "client/api/succession.h"
 #include "common/base/bytes.h"
+#include "common/base/mount_sync.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/process/remount.h"
 
@@ -173,11 +176,14 @@ static void get_stored(fuse_req_t req, fuse_ino_t inode, const char *name, size_
 void ops_getxattr(fuse_req_t req, fuse_ino_t inode, const char *name, size_t size)
 {
     struct mount *m = request_mount(req);
-    if (strcmp(name, cluster_name) == 0) {
+    if (strcmp(name, cluster_name) == 0 || strcmp(name, "system.cairn.cluster") == 0) {
         const char *cluster = client_cluster_text(m->client);
         reply_value(req, cluster, strlen(cluster), size);
     } else if (strcmp(name, OPTIONS_XATTR) == 0) {
         reply_value(req, m->options_text, strlen(m->options_text), size);
+    } else if (strcmp(name, MOUNT_SYNC_XATTR) == 0 && size == 0 &&
+               request_has_whole_mount(req, inode)) {
+        ops_sync_by_path(req, inode);
     } else if (strcmp(name, ORIGIN_XATTR) == 0) {
         const uint64_t both[2] = {client_origin(m->client), client_view(m->client)};
         reply_value(req, (const char *)both, sizeof both, size);

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <unistd.h>
 #include <zlib.h>
 
 #include "common/base/bytes.h"
@@ -44,8 +45,9 @@ const char options_usage[] =
     "  -o noatime              do not update access times\n"
     "  -o live_inodes          show equal inode numbers in all snapshots, for backups\n"
     "  -o sync_metadata        make each metadata change durable before the call returns\n"
-    "  -o hard                 wait for the cluster without a time limit, as NFS does\n"
-    "  -o timeout=60s          otherwise, fail an operation after this long without service\n"
+    "  -o hard                 wait for the cluster without a time limit (the default)\n"
+    "  -o soft                 fail an operation after 60 s without service\n"
+    "  -o timeout=TIME         the same, after this time\n"
     "  -o write_buffer=256MiB  limit on written data that is not sent yet\n"
     "  -o read_ahead=64MiB     limit on data fetched ahead of readers\n"
     "  -o cached_inodes=250000 limit on files whose metadata is cached\n"
@@ -211,7 +213,7 @@ static int set_word(struct mount_args *o, const char *word, struct err_text *why
         if (strcmp(word, "hard") == 0)
             o->timeout_ms = CLIENT_FOREVER_MS;
         else if (was_hard)
-            o->timeout_ms = 0;
+            o->timeout_ms = CLIENT_DEADLINE_MS;
         return 0;
     }
     if (set_flag(o, word) || is_ignored(word))
@@ -251,10 +253,14 @@ static int parse_list(struct mount_args *o, const char *list, struct err_text *w
     return status;
 }
 
+/* A gateway's mount is soft, so that no request to it keeps a daemon from ending in a failover. */
 static struct mount_args defaults(bool is_root)
 {
-    return (struct mount_args){
-        .allow_other = is_root, .flags = MS_NOSUID | MS_NODEV, .log_level = LOG_INFO};
+    bool is_gateway = access("/etc/cairn/gateway.conf", F_OK) == 0;
+    return (struct mount_args){.allow_other = is_root,
+                               .flags = MS_NOSUID | MS_NODEV,
+                               .log_level = LOG_INFO,
+                               .timeout_ms = is_gateway ? CLIENT_DEADLINE_MS : CLIENT_FOREVER_MS};
 }
 
 static int parse_arguments(struct mount_args *o, int argc, char **argv, struct err_text *why)
@@ -327,7 +333,7 @@ static void describe_fixed(const struct mount_args *o, char ret_text[OPTIONS_FLA
 {
     static const char *const levels[] = {
         [LOG_ERROR] = "error", [LOG_WARN] = "warn", [LOG_INFO] = "info", [LOG_DEBUG] = "debug"};
-    uint64_t ms = o->timeout_ms ? o->timeout_ms : CLIENT_DEADLINE_MS;
+    uint64_t ms = o->timeout_ms;
     *ret_text = 0;
     if (ms == CLIENT_FOREVER_MS)
         describe(ret_text, "hard");
@@ -442,6 +448,8 @@ int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_
                 "%s is a stale mount whose process has died; remove it with: fusermount3 -uz %s",
                 path, path);
     }
+    if (dir_has_cairn(path)) /* first, because a stat of it may wait for its cluster */
+        return err_set(ERR_BUSY, why, "%s is already a Cairn mount", path);
     if (stat(path, &st) != 0)
         return err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno));
     if (!S_ISDIR(st.st_mode))
@@ -449,9 +457,7 @@ int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_
     /* A listing would make an automounter mount the directory, with its own options. */
     char type[32];
     bool is_automount = dir_mount_type(path, type, sizeof type) && strcmp(type, "autofs") == 0;
-    bool hides_files = !o->nonempty && !is_automount && !dir_has_cairn(path) && !dir_is_empty(path);
-    if (dir_has_cairn(path))
-        return err_set(ERR_BUSY, why, "%s is already a Cairn mount", path);
+    bool hides_files = !o->nonempty && !is_automount && !dir_is_empty(path);
     if (hides_files)
         return err_set(
             ERR_NOT_EMPTY, why,

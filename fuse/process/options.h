@@ -21,7 +21,7 @@ struct mount_args {
     bool nonempty, allow_other, sync_metadata, live_inodes;
     unsigned long flags;                    /* MS_RDONLY and so on, with MS_REMOUNT */
     const char *contexts[OPTIONS_CONTEXTS]; /* of SELinux, as they were given; or NULL */
-    uint64_t timeout_ms;                    /* 0 = the client's default */
+    uint64_t timeout_ms;                    /* CLIENT_FOREVER_MS = hard */
     uint64_t write_buffer_bytes, read_ahead_bytes;
     unsigned cached_inodes;
     char texts[OPTIONS_FLAGS_SIZE]; /* what the pointers above point into, for -o */

@@ -5,12 +5,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <mntent.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include "client/api/client.h"
 #include "common/base/dir.h"
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
@@ -137,7 +140,7 @@ int replace_mounts(const char *path)
     return !are_all_replaced;
 }
 
-bool replace_has_happened(const char *path, uint32_t digest)
+static bool has_survived(const char *path, uint32_t digest)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     uid_t owner;
@@ -147,4 +150,19 @@ bool replace_has_happened(const char *path, uint32_t digest)
                ioctl(fd, SURVIVED_IOCTL, (unsigned long)digest) == 0;
     close(fd);
     return has;
+}
+
+/* A child asks, because only a fatal signal ends the wait for a cluster that is down. */
+bool replace_has_happened(const char *path, uint32_t digest)
+{
+    enum { LIMIT_S = CLIENT_CONNECT_MS / 1000 };
+    int status;
+    (void)signal(SIGCHLD, SIG_DFL);
+    pid_t child = fork();
+    if (child == 0) {
+        (void)signal(SIGALRM, SIG_DFL);
+        (void)alarm(LIMIT_S);
+        _exit(has_survived(path, digest) ? 0 : 1);
+    }
+    return child > 0 && waitpid(child, &status, 0) == child && status == 0;
 }

@@ -2,16 +2,17 @@
 #include "fuse/process/unmount.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/base/dir.h"
+#include "common/base/mount_sync.h"
+#include "fuse/process/remount.h"
+
 #include "common/base/banned.h"
 
 static bool run_fusermount(const char *path, const char *option)
@@ -41,37 +42,44 @@ bool unmount_path(const char *path)
     return true;
 }
 
-/* The kernel may serve stat from its cache, but not this call. */
+/* The kernel may serve stat from its cache, but not this call. It needs no cluster. */
 static bool is_unanswered(const char *path)
 {
-    return getxattr(path, "user.cairn.cluster", NULL, 0) < 0 &&
+    return getxattr(path, OPTIONS_XATTR, NULL, 0) < 0 &&
            (errno == ENOTCONN || errno == ECONNABORTED);
 }
 
 /* Asks twice: a dying process may take one call with it, and have a successor. */
 bool unmount_is_dead(const char *path)
 {
-    return is_unanswered(path) && dir_has_cairn(path) && is_unanswered(path);
+    return dir_has_cairn(path) && is_unanswered(path) && is_unanswered(path);
+}
+
+static void tell_wait(const char *path)
+{
+    fprintf(stderr,
+            "umount.fuse.cairn: waiting until the cluster has the last changes in %s\n"
+            "  if it is down, start it; or leave the changes to the mount's process: umount -l\n",
+            path);
 }
 
 int unmount_prepare(const char *path)
 {
     /* By this name, the mount of a subdirectory knows that it must sync all (ops_dir.c). */
     (void)prctl(PR_SET_NAME, "cairn");
-    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    /* Any other error comes from a mount that may hold data. */
-    if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED || errno == EACCES)) {
+    struct mount_sync sync = mount_sync(path, tell_wait);
+    if (sync.is_out_of_reach) {
         fprintf(stderr,
                 "umount.fuse.cairn: cannot wait for the last changes in %s: the mount is dead, or "
                 "another user's\n",
                 path);
         return 0;
     }
-    if (fd >= 0 && fsync(fd) == 0)
+    if (sync.error == 0)
         return 0;
     fprintf(stderr,
             "umount.fuse.cairn: the last changes in %s are lost, or not written yet: %s\n"
             "  it stays mounted: check its log and the files, then try again, or: umount -l\n",
-            path, strerror(errno));
+            path, strerror(sync.error));
     return 1;
 }

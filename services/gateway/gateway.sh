@@ -417,12 +417,14 @@ setup() {
     prepare_home
     mask_units
     mount_unit=$(systemd-escape --path --suffix=mount "$mount")
+    # Before the mount starts again, because this file makes it soft.
+    printf '# Written by cairn-gateway setup.\naddress=%s\nmount=%s\nsmb=%s\nnfs=%s\n' "$address" "$mount" "$smb" "$nfs" > $conf ||
+        fail "cannot write $conf" "check the free space of this host"
     remount_synchronously
     [ -z "$smb" ] || configure_samba
     [ -z "$nfs" ] || configure_ganesha
     # Wants, unlike Requires, tries the mount again at each restart: the cluster may boot later than this host.
     mkdir -p "${drop_in%/*}" && printf '[Unit]\nWants=%s\nAfter=%s\n' "$mount_unit" "$mount_unit" > $drop_in &&
-        printf '# Written by cairn-gateway setup.\naddress=%s\nmount=%s\nsmb=%s\nnfs=%s\n' "$address" "$mount" "$smb" "$nfs" > $conf &&
         cairn flush $drop_in $conf && systemctl daemon-reload && systemctl --quiet enable --now cairn-gateway ||
         fail "cannot start cairn-gateway.service" "see: systemctl status cairn-gateway"
     end=$(($(uptime_s) + start_s))

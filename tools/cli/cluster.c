@@ -1,6 +1,8 @@
 /* Which cluster a command means (cluster.h). */
+#define _GNU_SOURCE /* O_PATH */
 #include "tools/cli/cluster.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +13,17 @@
 #include "common/base/dir.h"
 
 #include "common/base/banned.h"
+
+/* A walk to "." would check the directory's mode, for which a mount may wait for its cluster. */
+static bool find_by_working_directory(char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    int fd = open("/proc/self/cwd", O_PATH | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_found = cluster_of_fd(fd, ret_cluster) == 0;
+    (void)close(fd);
+    return is_found;
+}
 
 bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
 {
@@ -26,7 +39,7 @@ bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
     }
     if (!named || !*named) {
         (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, CLIENT_DIR_DEFAULT);
-        return cluster_of_path(".", ret_cluster) == 0 ||
+        return find_by_working_directory(ret_cluster) ||
                access(CLIENT_DIR_DEFAULT "/metaservers", F_OK) == 0;
     }
     (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", client_cluster_length(named), named);

@@ -448,12 +448,12 @@ const struct command command_join = {
     .conflicts = {{"metadata-only", "class"}},
     .summary = "join a cluster with a line from cairn token (server) or cairn client add (client)",
     .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - --metadata-only\nsudo cairn "
-                "join - /mnt/cairn -o hard\n",
+                "join - /mnt/cairn -o soft\n",
     .words_min = 1,
     .words_max = 2,
     .options = {HOST_OPTIONS,
                 {"metadata-only", 0, OPTION_SWITCH, NULL,
                  "store no file data: for a small third machine beside two servers"},
                 {"options", 'o', OPTION_VALUE, "OPTIONS",
-                 "mount options of a client, such as hard; see cairn-mount --help"}},
+                 "mount options of a client, such as soft; see cairn-mount --help"}},
 };

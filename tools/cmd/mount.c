@@ -1,7 +1,6 @@
 /* cairn mount runs cairn-mount; with --at-boot it also adds a line to /etc/fstab. cairn umount
  * waits for unwritten changes, and unmounts. */
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -9,6 +8,7 @@
 #undef BLOCK_SIZE /* sys/mount.h has one, too */
 
 #include "common/base/dir.h"
+#include "common/base/mount_sync.h"
 #include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/dev_cluster.h"
@@ -64,26 +64,30 @@ const struct command command_mount = {
                  "also add a line to /etc/fstab, to mount it at every boot"}},
 };
 
+static void tell_wait(const char *dir)
+{
+    (void)complain_text(EXIT_GOOD,
+                        "waiting until the cluster has the last changes in %s\n"
+                        "  if it is down, start it; or leave the changes to the mount's process: "
+                        "cairn umount --force",
+                        dir);
+}
+
 /* Waits until the mount has synced all changes (D61). Its process may be killed as soon as the
  * unmount has returned, with its container (L29). fuse/umount.fuse.cairn does the same where this
  * program is not installed. */
 static void await_changes(const char *dir)
 {
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    /* The mount is dead, or another user's. Any other error comes from a mount that may hold data.
-     */
-    if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED || errno == EACCES)) {
+    struct mount_sync sync = mount_sync(dir, tell_wait);
+    if (sync.is_out_of_reach)
         (void)complain_text(EXIT_GOOD, "cannot wait for the last changes in %s: %s", dir,
-                            strerror(errno));
-        return;
-    }
-    if (fd < 0 || fsync(fd) != 0)
+                            strerror(sync.error));
+    else if (sync.error != 0)
         die(EXIT_ERROR,
             "the last changes in %s are lost or not written yet: %s\n"
             "  it is still mounted; check the mount's log and the files, then try "
             "again, or use: cairn umount --force",
-            dir, strerror(errno));
-    (void)close(fd);
+            dir, strerror(sync.error));
 }
 
 static int run_umount(const struct arguments *a)

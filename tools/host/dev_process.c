@@ -2,8 +2,10 @@
  * launch.h starts and stops them. It recognizes a running daemon by its pid file and its *mark*,
  * a word of its command line that no other cluster's daemon has. The arrays below are indexed by
  * enum dev_kind. */
+#define _GNU_SOURCE /* O_PATH */
 #include "tools/host/dev_cluster.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -140,12 +142,16 @@ static dev_t device_of(const char *dir)
     return stat(dir, &st) == 0 ? st.st_dev : 0;
 }
 
+/* It does not wait for the cluster, which may be down. */
 bool dev_mount_is_there(const struct dev_cluster *c)
 {
-    char parent[DEV_PATH_MAX + 4], cluster[CLUSTER_TEXT_MAX];
-    (void)snprintf(parent, sizeof parent, "%s/..", c->mount);
-    return cluster_of_path(c->mount, cluster) == 0 && strcmp(cluster, c->dir) == 0 &&
-           device_of(c->mount) != device_of(parent);
+    char cluster[CLUSTER_TEXT_MAX];
+    int fd = dir_has_cairn(c->mount) ? open(c->mount, O_PATH | O_CLOEXEC) : -1;
+    if (fd < 0)
+        return false;
+    bool is_there = cluster_of_fd(fd, cluster) == 0 && strcmp(cluster, c->dir) == 0;
+    (void)close(fd);
+    return is_there;
 }
 
 /* A struct launch, together with the texts that it points to. */

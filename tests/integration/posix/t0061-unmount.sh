@@ -73,7 +73,8 @@ cannot_open() { ! (exec < "$job") 2> /dev/null; }
 refuses() { ! "$@" 2> "$work/said" && grep "not written yet" "$work/said" && grep -q " $job " /proc/mounts; }
 check "another mount" "$cairn" mount "$D" "$job" -o timeout=1
 mount_pid=$(pgrep -f "^cairn-mount .*$job ")
-kill -STOP "$metaserver"
+queues() { mkdir "$job/queued.$((++tries))" && kill -STOP "$metaserver" && { mkdir "$job/queued.$tries/in" || ! kill -CONT "$metaserver"; }; }
+check "it has queued a change" wait_for 30 queues
 check "it has no leader" wait_for 30 cannot_open
 check "cairn umount refuses" refuses "$cairn" umount "$job"
 check "the helper refuses" refuses "$work/sbin/umount.fuse.cairn" "$job"

@@ -50,11 +50,15 @@ static void options(void)
     CU_ASSERT_EQUAL(options_mount_flags(&o, flags, &why), 0);
     CU_ASSERT_STRING_EQUAL(flags, "fsname=a:1\\,b:2,context=\"u:r:t:s0:c1\\,c2\",subtype=cairn,"
                                   "default_permissions,nosuid,dev,noexec,sync");
-    char hard[] = "hard", soft[] = "hard,soft", zero[] = "timeout=0";
+    CU_ASSERT_EQUAL(o.timeout_ms, CLIENT_FOREVER_MS);
+    char hard[] = "timeout=5s,hard", soft[] = "soft", timed[] = "timeout=5s,soft";
+    char zero[] = "timeout=0";
     good[5] = hard;
     CU_ASSERT(options_parse(6, good, false, &o, &why) == 0 && o.timeout_ms == CLIENT_FOREVER_MS);
     good[5] = soft;
-    CU_ASSERT(options_parse(6, good, false, &o, &why) == 0 && o.timeout_ms == 0);
+    CU_ASSERT(options_parse(6, good, false, &o, &why) == 0 && o.timeout_ms == 60000);
+    good[5] = timed;
+    CU_ASSERT(options_parse(6, good, false, &o, &why) == 0 && o.timeout_ms == 5000);
     good[5] = zero;
     CU_ASSERT(options_parse(6, good, false, &o, &why) == -ERR_CONFIG &&
               strstr(why.text, "-o hard"));
