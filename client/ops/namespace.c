@@ -71,6 +71,10 @@ static void keep_found(struct meta_op *op, const struct msg_meta_entry_r *entry)
     op->c->found[key % FOUND_SLOTS] = (struct client_found){key, entry->attr.inode};
     if (name_leased_at != 0)
         attr_cache_lease(cache, op->parent);
+    /* The cache notes the parent only of an inode that it has. Write-behind finds the depth of a
+     * directory by these parents. */
+    if (S_ISDIR(entry->attr.mode) && !write_behind_is_newer(op, entry->attr.inode))
+        attr_cache_put(cache, &entry->attr, 0);
     attr_cache_name_put(cache, op->parent, op->name, entry->attr.inode,
                         entry->leased & LEASED_NO_NAME ? 0 : name_leased_at);
     attr_cache_found(cache, op->parent);
@@ -176,6 +180,8 @@ static void finish_made(struct meta_op *op, int status, struct rpc_reply *reply)
         op->fn.attr(op->arg, status, NULL);
         return;
     }
+    if (S_ISDIR(entry.attr.mode)) /* as in keep_found */
+        attr_cache_put(&c->cache, &entry.attr, 0);
     attr_cache_name_put(&c->cache, op->parent, op->name, entry.attr.inode, op->leased_at);
     attr_cache_touch_dir(&c->cache, op->parent, &entry.attr, S_ISDIR(entry.attr.mode) ? 1 : 0);
     op->leased_at = meta_leased_at(op, entry.leased & LEASED_INODE);

@@ -34,7 +34,21 @@
 enum {
     BACKOFF_MS = 1000, /* after two recalls within this time, nothing becomes private for as long */
     VICTIM_BYTES = 1 << 30, /* see find_victim */
+    DEPTH_MAX = 256,        /* of directories; the leader counts the changes below as slow (S35) */
 };
+
+/* True if the directory's entries lie deeper than DEPTH_MAX. A change there costs the leader a
+ * climb to the root, so a queue of them would hold up each fsync of the mount (Q5). The cache may
+ * lack an ancestor, and the count then begins below that one. */
+static bool is_deep(const struct client *c, uint64_t dir)
+{
+    for (unsigned depth = 0; depth < DEPTH_MAX; depth++) {
+        dir = attr_cache_parent(&c->cache, dir);
+        if (dir == 0)
+            return false;
+    }
+    return true;
+}
 
 /* ---- numbers ---- */
 
@@ -87,11 +101,11 @@ static uint64_t take_number(struct client *c, uint64_t parent)
 
 /* No number is chosen after a recall: each new private file would block another client's listing
  * again. Nor while a disk is full: the number decides a file's placement, and only the leader knows
- * which numbers avoid that disk. */
+ * which numbers avoid that disk. Nor in a deep directory, whose inodes must not be private. */
 uint64_t write_behind_number(struct client *c, uint64_t parent)
 {
     bool must_back_off = write_behind_is_awaited(c) || loop_now_ms() < c->behind.backoff_ms;
-    bool may_choose = c->behind.has_room && !must_back_off;
+    bool may_choose = c->behind.has_room && !must_back_off && !is_deep(c, parent);
     return may_choose && provide_number(c) ? take_number(c, parent) : 0;
 }
 
@@ -113,7 +127,7 @@ bool write_behind_suits(struct client *c, const struct client_caller *who, uint6
 {
     const struct wire_attr *dir = queue_may_add(c) ? client_known_attr(c, inode) : NULL;
     bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && !attr_has_special_xattrs(dir);
-    if (!is_plain || write_behind_is_squashed(c, who))
+    if (!is_plain || write_behind_is_squashed(c, who) || is_deep(c, inode))
         return false;
     /* Only cases that the leader cannot refuse: root, an owner with write and search permission, or
      * a caller that the kernel has checked. In a sticky directory, the leader would check even that

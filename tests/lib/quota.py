@@ -285,13 +285,13 @@ def stopped_mount(pid):
 
 
 def deep_tree():
-    """Q5: the mount acknowledges a mkdir by itself, so the limit may come a little late."""
+    """Q5: the mount acknowledges no deep mkdir by itself, so the limit is exact."""
     os.chdir(one)
     for depth in range(10000):
         try:
             os.mkdir('deep')
         except OSError as e:
-            assert e.errno == errno.ENAMETOOLONG and depth >= 4096, (e, depth)
+            assert e.errno == errno.ENAMETOOLONG and depth == 4096, (e, depth)
             return os.fsync(os.open('.', os.O_RDONLY))
         os.chdir('deep')
     raise AssertionError('no limit')

@@ -193,6 +193,7 @@ int main(int argc, char **argv)
         {"client/meta", NULL, NULL, client_setup, client_teardown, tests_client},
         {"client/lock", NULL, NULL, client_setup, client_teardown, tests_lock},
         {"client/write_behind", NULL, NULL, client_setup, client_teardown, tests_write_behind},
+        {"client/deep_trees", NULL, NULL, client_setup, client_teardown, tests_deep_trees},
         {"client/session", NULL, NULL, client_setup, client_teardown, tests_session},
         CU_SUITE_INFO_NULL,
     };

@@ -15,6 +15,7 @@ EXTRA_PROGRAMS += %D%/test-client.img
     %D%/test_meta.c \
     %D%/test_op.c \
     %D%/test_open_order.c \
+    %D%/test_deep_trees.c \
     %D%/test_write_behind.c \
     %D%/test_session.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h \
     %D%/test_deleg.c
