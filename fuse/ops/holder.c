@@ -8,7 +8,10 @@
  * made each open of the file. If a process has more opens than it can have made or inherited
  * without the lock's, it has the lock's, too. For example, a process has two opens of the file. It
  * has made one itself, and its ancestors have made no other than the lock's. So the second is the
- * lock's. */
+ * lock's.
+ *
+ * A program may lose thousands of locks at once. So a *survey* remembers what /proc has said, and
+ * one question reads the descriptors of each process only once. */
 #define _GNU_SOURCE /* statx */
 #include "fuse/ops/holder.h"
 
@@ -24,6 +27,8 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/map.h"
+#include "common/base/xalloc.h"
 #include "fuse/ops/caller.h"
 
 #include "common/base/banned.h"
@@ -45,6 +50,21 @@ struct opens {
     pid_t process;
     int fds[OPENS_MAX];
     unsigned count;
+    const struct opens *apart_from; /* the last with which it was found to share no open */
+};
+
+/* What /proc has said of one thread or process. */
+struct task {
+    uint64_t started_ms;
+    pid_t process;
+    bool is_listed;   /* `files` is filled */
+    struct map files; /* st_ino -> struct opens, for the files of this mount */
+};
+
+/* It grows with the lost locks, and with the descriptors of the processes that it has seen. */
+struct survey {
+    const uint32_t *device;
+    struct map tasks; /* id -> struct task */
 };
 
 uint64_t holder_now_ms(void)
@@ -88,10 +108,29 @@ uint64_t holder_started_ms(pid_t thread)
     return read_process(thread, &p) ? p.started_ms : UINT64_MAX;
 }
 
-/* 0 if the thread has ended. */
-static pid_t process_of(struct holder_thread thread)
+static struct task *task_of(struct survey *s, pid_t id)
 {
-    return holder_started_ms(thread.id) <= thread.at_ms ? caller_process(thread.id) : 0;
+    struct task *t = map_get(&s->tasks, (uint64_t)id);
+    if (t)
+        return t;
+    t = xmalloc(sizeof *t);
+    *t = (struct task){.started_ms = holder_started_ms(id), .process = caller_process(id)};
+    (void)map_put(&s->tasks, (uint64_t)id, t);
+    return t;
+}
+
+static void survey_release(struct survey *s)
+{
+    MAP_EACH(e, &s->tasks)
+        map_release_and_free(&((struct task *)e->value)->files);
+    map_release_and_free(&s->tasks);
+}
+
+/* 0 if the thread has ended. */
+static pid_t process_of(struct survey *s, struct holder_thread thread)
+{
+    const struct task *t = task_of(s, thread.id);
+    return t->started_ms <= thread.at_ms ? t->process : 0;
 }
 
 /* True if the process can have inherited the lock's descriptor. */
@@ -106,13 +145,6 @@ static long compare(pid_t one, int one_fd, pid_t other, int other_fd)
     return syscall(SYS_kcmp, one, other, KCMP_FILE, one_fd, other_fd);
 }
 
-static DIR *list_descriptors(pid_t process)
-{
-    char path[32];
-    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)process);
-    return opendir(path);
-}
-
 /* 0 if the file is not of this mount. With AT_STATX_DONT_SYNC the kernel asks no file system. */
 static uint64_t inode_behind(DIR *descriptors, const struct dirent *e, const uint32_t device[2])
 {
@@ -122,37 +154,62 @@ static uint64_t inode_behind(DIR *descriptors, const struct dirent *e, const uin
     return is_ours ? st.stx_ino : 0;
 }
 
-static struct opens opens_of(pid_t process, uint64_t inode, const uint32_t device[2])
+static void add_open(struct map *files, uint64_t inode, pid_t process, int fd)
 {
-    struct opens found = {.process = process};
-    DIR *descriptors = list_descriptors(process);
+    struct opens *found = map_get(files, inode);
+    if (!found) {
+        found = xmalloc(sizeof *found);
+        *found = (struct opens){.process = process};
+        (void)map_put(files, inode, found);
+    }
+    bool is_new = found->count < OPENS_MAX;
+    for (unsigned i = 0; is_new && i < found->count; i++)
+        is_new = compare(process, fd, process, found->fds[i]) > 0;
+    if (is_new)
+        found->fds[found->count++] = fd;
+}
+
+static void list_files(pid_t process, const uint32_t device[2], struct map *files)
+{
+    char path[32];
+    (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)process);
+    DIR *descriptors = opendir(path);
     if (!descriptors)
-        return found;
-    for (const struct dirent *e; found.count < OPENS_MAX && (e = readdir(descriptors)) != NULL;) {
-        int fd = (int)strtol(e->d_name, NULL, 10);
-        bool is_new = inode_behind(descriptors, e, device) == inode;
-        for (unsigned i = 0; is_new && i < found.count; i++)
-            is_new = compare(process, fd, process, found.fds[i]) > 0;
-        if (is_new)
-            found.fds[found.count++] = fd;
+        return;
+    for (const struct dirent *e; (e = readdir(descriptors)) != NULL;) {
+        uint64_t inode = inode_behind(descriptors, e, device);
+        if (inode != 0)
+            add_open(files, inode, process, (int)strtol(e->d_name, NULL, 10));
     }
     (void)closedir(descriptors);
-    return found;
+}
+
+/* NULL if the process does not have the file open. */
+static struct opens *opens_of(struct survey *s, pid_t process, uint64_t inode)
+{
+    struct task *t = task_of(s, process);
+    if (!t->is_listed)
+        list_files(process, s->device, &t->files);
+    t->is_listed = true;
+    return map_get(&t->files, inode);
 }
 
 /* True if the two surely share no open file. */
-static bool are_apart(const struct opens *one, const struct opens *other)
+static bool are_apart(struct opens *one, const struct opens *other)
 {
+    if (one->apart_from == other)
+        return true;
     for (unsigned i = 0; i < one->count; i++)
         for (unsigned j = 0; j < other->count; j++)
             if (compare(one->process, one->fds[i], other->process, other->fds[j]) <= 0)
                 return false;
+    one->apart_from = other;
     return true;
 }
 
 /* How many opens of the file, besides the lock's, line[0] has made or can have inherited. It can
  * inherit an ancestor's open if that ancestor's child in the line was started after the open. */
-static unsigned count_others(const struct process *line, unsigned count,
+static unsigned count_others(struct survey *s, const struct process *line, unsigned count,
                              const struct holder_lock *lock)
 {
     unsigned found = 0;
@@ -163,7 +220,7 @@ static unsigned count_others(const struct process *line, unsigned count,
             has_met_own = true;
             continue;
         }
-        pid_t opener = process_of(other);
+        pid_t opener = process_of(s, other);
         for (unsigned i = 0; i < count; i++)
             found += line[i].id == opener &&
                      (i == 0 || line[i - 1].started_ms + tick_ms() > other.at_ms);
@@ -173,37 +230,37 @@ static unsigned count_others(const struct process *line, unsigned count,
 
 /* True if line[0] has the lock's descriptor. `witness` is a process that had it; 0 = none is left.
  * A process that shares no open with the witness does not have it. */
-static bool has_descriptor(const struct process *line, unsigned count, pid_t witness,
-                           const struct holder_lock *lock, const uint32_t device[2])
+static bool has_descriptor(struct survey *s, const struct process *line, unsigned count,
+                           pid_t witness, const struct holder_lock *lock)
 {
-    struct opens own = opens_of(line->id, lock->shown_inode, device);
-    if (own.count == 0)
+    struct opens *own = opens_of(s, line->id, lock->shown_inode);
+    if (!own)
         return false;
-    struct opens theirs = opens_of(witness, lock->shown_inode, device);
-    if (theirs.count > 0 && are_apart(&own, &theirs))
+    const struct opens *theirs = opens_of(s, witness, lock->shown_inode);
+    if (theirs && are_apart(own, theirs))
         return false;
-    return own.count > count_others(line, count, lock);
+    return own->count > count_others(s, line, count, lock);
 }
 
 /* True if line[0] is a holder: by itself, or through an ancestor where children count. They count
  * for flock, for a lock that has outlived its locker, and for a new lock in the file. The walk ends
  * at the first process that is older than the lock's descriptor. */
-static bool holds(const struct process *line, unsigned count, const struct holder_lock *lock,
-                  const uint32_t device[2])
+static bool holds(struct survey *s, const struct process *line, unsigned count,
+                  const struct holder_lock *lock)
 {
-    pid_t locker = process_of(lock->locker);
+    pid_t locker = process_of(s, lock->locker);
     /* A fcntl lock that outlives its locker is one of an open file description. */
     bool is_passed_on = lock->is_flock || locker == 0;
-    pid_t opener = is_passed_on ? process_of(lock->opener) : 0;
+    pid_t opener = is_passed_on ? process_of(s, lock->opener) : 0;
     for (unsigned i = 0; i < count; i++) {
         if (line[i].id == locker || line[i].id == opener)
             return true;
         /* An earlier process can have received the descriptor through a socket. But init keeps
          * descriptors for services, and must not make holders of all its children. */
         bool is_earlier = !may_have_inherited(&line[i], lock);
-        if (is_earlier && ((i > 0 && line[i].id == 1) || line[i].id == process_of(lock->opener)))
+        if (is_earlier && ((i > 0 && line[i].id == 1) || line[i].id == process_of(s, lock->opener)))
             return false;
-        if (has_descriptor(line + i, count - i, locker ? locker : opener, lock, device))
+        if (has_descriptor(s, line + i, count - i, locker ? locker : opener, lock))
             return true;
         if (is_earlier)
             return false;
@@ -216,16 +273,11 @@ static bool holds(const struct process *line, unsigned count, const struct holde
 bool holder_has_open(pid_t thread, const struct holder_lock *locks, unsigned lock_count,
                      const uint32_t device[2])
 {
+    struct survey s = {.device = device};
     bool is_open = false;
-    DIR *descriptors = list_descriptors(thread);
-    if (!descriptors)
-        return false;
-    for (const struct dirent *e; !is_open && (e = readdir(descriptors)) != NULL;) {
-        uint64_t inode = inode_behind(descriptors, e, device);
-        for (unsigned i = 0; inode != 0 && i < lock_count; i++)
-            is_open = is_open || locks[i].shown_inode == inode;
-    }
-    (void)closedir(descriptors);
+    for (unsigned i = 0; !is_open && i < lock_count; i++)
+        is_open = opens_of(&s, thread, locks[i].shown_inode) != NULL;
+    survey_release(&s);
     return is_open;
 }
 
@@ -237,10 +289,12 @@ bool holder_holds(pid_t thread, const struct holder_lock *locks, unsigned lock_c
     for (pid_t id = caller_process(thread);
          count < ANCESTORS_MAX && read_process(id, &line[count]);)
         id = line[count++].parent;
+    struct survey s = {.device = device};
+    bool is_holder = false;
     /* Thread 0 is invisible from here, and counts as the holder of each lock whose locker is
      * invisible. A thread without a line has ended, and counts as a holder. */
-    for (const struct holder_lock *lock = locks; lock < locks + lock_count; lock++)
-        if (thread == 0 ? lock->locker.id == 0 : count == 0 || holds(line, count, lock, device))
-            return true;
-    return false;
+    for (const struct holder_lock *lock = locks; !is_holder && lock < locks + lock_count; lock++)
+        is_holder = thread == 0 ? lock->locker.id == 0 : count == 0 || holds(&s, line, count, lock);
+    survey_release(&s);
+    return is_holder;
 }

@@ -4,6 +4,7 @@ check_PROGRAMS += %D%/test-fuse
     %D%/main.c \
     %D%/test_barrier.c \
     %D%/test_fuse.h \
+    %D%/test_holder.c \
     %D%/test_invalidate.c \
     %D%/test_mount.c \
     %D%/test_pure.c \
@@ -11,5 +12,5 @@ check_PROGRAMS += %D%/test-fuse
     tests/unit/client/fake_meta.c tests/unit/client/fake_meta.h \
     tests/unit/client/fake_meta_private.h tests/unit/client/fake_names.c
 %C%_test_fuse_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
-%C%_test_fuse_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=notifier_start
+%C%_test_fuse_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=notifier_start,--wrap=statx
 %C%_test_fuse_LDADD = fuse/libfuseroom.a $(TEST_LIBS) $(CLIENT_LIBS) $(FUSE_LIBS)

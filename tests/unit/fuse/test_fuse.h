@@ -4,7 +4,7 @@
 
 #include "tests/lib/tap.h"
 
-extern CU_TestInfo tests_pure[], tests_barrier[], tests_invalidate[], tests_mount[],
+extern CU_TestInfo tests_pure[], tests_barrier[], tests_holder[], tests_invalidate[], tests_mount[],
     tests_detached[];
 int mount_suite_init(void);
 int mount_suite_clean(void);
