@@ -129,7 +129,8 @@ static const struct {
                       "they continue automatically; if not, see: cairn health"},
     [JOB_HELD] = {"held", "deletes are held after a restore", "for advice, run: cairn health"},
     [JOB_UNHEARD] = {"unheard", "a disk has been down since the metaservers were started",
-                     "start, drain or remove the disks that are down; see: cairn disk ls"},
+                     "wait for down_out, or start, drain or remove the disks that are down; see: "
+                     "cairn disk ls"},
 };
 
 static unsigned reason_index(uint8_t reason)

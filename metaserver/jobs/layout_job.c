@@ -419,9 +419,9 @@ static void look_at_jobs(struct metaserver *m)
  * which are the only ones now, and a recovery would not find them (D4).
  *
  * A disk that was away during the lost history shows nothing. So after a start of all metaservers,
- * all disks must be heard. If their memory was reverted, too, nothing tells that from an election.
- * So each leader waits for half of the disks. One is enough after down_out, because the others may
- * be dead, and their removal may need a job. */
+ * the leader waits for the disks (rollback_wait.h). If their memory was reverted, too, nothing
+ * tells that from an election. So each leader waits for half of the disks. One is enough after
+ * down_out, because the others may be dead, and their removal may need a job. */
 static bool may_be_rolled_back(struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);

@@ -5,8 +5,9 @@
  * because it changes all the time, and no command depends on it.
  *
  * Two facts travel with the space, because a new leader needs them, too. The *progress* of each
- * disk's process shows if its machine is reverted (H8). `has_met_all` rules out that the
- * metaservers were rolled back (D4). Only a running metaserver can pass it on, never the file.
+ * disk's process shows if its machine is reverted (H8). `has_met_all` ends the wait for disks
+ * that could show a rollback of the metaservers (rollback_wait.h). Only a running metaserver can
+ * pass it on, never the file.
  *
  * Files can be removed while their disks are away. The figures follow that, or a program that
  * removes files until enough is free would never stop.
@@ -40,6 +41,7 @@
 #include "metaserver/cluster/summary.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/store/log_files.h"
+#include "metaserver/targets/rollback_wait.h"
 
 #include "common/base/banned.h"
 
@@ -252,18 +254,6 @@ bool last_figures_has_met_all(const struct metaserver *m)
     return m->last_figures->has_met_all;
 }
 
-/* The operator has given up a disk that is drained or removed, so the leader need not hear it. */
-static bool has_heard_all(const struct metaserver *m)
-{
-    const struct shard_table *table = fs_shard_table(m->fs);
-    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
-        const struct target_report *h = targets_report(m, t->id);
-        if (t->state != TARGET_OUT && t->admin != TARGET_DRAINING && !(h && h->heard_ms != 0))
-            return false;
-    }
-    return true;
-}
-
 static uint64_t scaled(uint64_t amount, double factor)
 {
     double product = (double)amount * factor;
@@ -419,7 +409,7 @@ void last_figures_tick(struct metaserver *m)
     for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
         follow_deletes(m, disk_class);
     follow_returns(m);
-    if (!all->has_met_all && has_heard_all(m)) {
+    if (!all->has_met_all && rollback_wait_is_over(m)) {
         all->has_met_all = true;
         all->send_at_ms = 0;
     }

@@ -22,8 +22,8 @@ void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
  * heartbeat is then late, or its machine was reverted with its memory (H8). */
 bool last_figures_are_ahead(const struct metaserver *m, const struct target *t,
                             const struct msg_heartbeat *ask);
-/* True if a leader has heard all disks since the metaservers were last all down. Until then, their
- * directories may be old copies, and only a disk that is still away may know that (D4). */
+/* True if some leader's rollback_wait_is_over since the metaservers were last all down. Until then,
+ * their directories may be old copies, and only a disk that is still away may know that (D4). */
 bool last_figures_has_met_all(const struct metaserver *m);
 /* NULL if nothing is known. Only the figures of space and inodes are set. */
 const struct wire_figures *last_figures_of(const struct metaserver *m, const struct target *t);

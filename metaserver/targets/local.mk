@@ -4,6 +4,7 @@ noinst_LIBRARIES += %D%/libtargets.a
     %D%/ample.c %D%/ample.h \
     %D%/exports.c %D%/exports.h \
     %D%/last_figures.c %D%/last_figures.h \
+    %D%/rollback_wait.c %D%/rollback_wait.h \
     %D%/slow.c %D%/slow.h \
     %D%/targets.c %D%/targets.h \
     %D%/weights.c %D%/weights.h

@@ -1,4 +1,5 @@
-/* Drills in which the directories of metaservers come back from a copy (D4). */
+/* Drills in which the directories of metaservers come back from a copy (D4), or in which a leader
+ * cannot know yet whether they have. */
 #include "config.h"
 #include <stdio.h>
 #include <string.h>
@@ -397,15 +398,84 @@ static void jobs_await_a_dead_disk_only_after_a_start(void)
     insist(GOOD, "replicas set 3 -r cairn:/d");
     AWAIT(strstr(run_on(site.admin, MINUTE, "cairn job ls").text, " done "));
 
+    chunkservers_start(3, 4); /* its slots have gone to others, so it would not be awaited */
+    insist(GOOD, "config set down_out 10m");
+    chunkservers_stop(2, 3);
     each_metaserver(daemon_stop);
     each_metaserver(daemon_start);
     insist(GOOD, "replicas set 2 -r cairn:/d --yes");
     world_sleep_us(MINUTE);
     EXPECT(strstr(run_on(site.admin, MINUTE, "cairn job show r-2").text, "down since the meta"));
-    insist(GOOD, "server drain s4 --yes");
+    insist(GOOD, "server drain s3 --yes");
     AWAIT(strstr(run_on(site.admin, MINUTE, "cairn job show r-2").text, "done"));
-    chunkservers_start(3, 4);
+    chunkservers_start(2, 3);
     batch_check(&b);
+}
+
+/* Packs small files, and removes three quarters of them after the `outage`. A writer must then get
+ * their space, which df shows as free. */
+static void expect_compaction_after(void (*outage)(void))
+{
+    enum { FILES = 40, SIZE = 100 << 10 };
+    struct sample files[FILES];
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(path, sizeof path, "d/%u", i);
+        files[i] = sample_create(path, SIZE);
+    }
+    insist(GOOD, "config set pack_after 1s");
+    AWAIT(replicas_of(0).count < FILES);
+    insist(GOOD, "config set pack_after forever");
+    world_sleep_us(MINUTE);
+
+    outage();
+    for (unsigned i = 0; i < FILES; i++)
+        if (i % 4 != 0)
+            insist(GOOD, "rm cairn:/d/%u", i);
+    insist(GOOD, "trash purge cairn:/ --yes");
+    world_sleep_us(5 * SECOND);
+    crowd(CLASS_DEFAULT, 0);
+    (void)sample_create("d/promised", FILES / 4 * SIZE);
+    site_make_room();
+    for (unsigned i = 0; i < FILES; i += 4)
+        sample_check(&files[i]);
+}
+
+static void restart_without_a_server(void)
+{
+    chunkservers_kill(0, 1);
+    daemon_stop(metaserver(0));
+    daemon_start(metaserver(0));
+    world_sleep_us(2 * MINUTE); /* beyond down_out */
+}
+
+static void restart_after_a_rebuild(void)
+{
+    chunkservers_kill(0, 1);
+    world_sleep_us(2 * MINUTE);
+    insist(GOOD, "config set down_out 7d");
+    daemon_stop(metaserver(0));
+    daemon_start(metaserver(0));
+    world_sleep_us(10 * SECOND);
+}
+
+/* No other server can take the slots of the dead disk. */
+static void compaction_outlasts_a_dead_disk(void)
+{
+    expect_compaction_after(restart_without_a_server);
+    chunkservers_start(0, 1);
+}
+
+static void compaction_outlasts_most_disks(void)
+{
+    (void)site_add_drive(site.servers[0]);
+    compaction_outlasts_a_dead_disk();
+}
+
+static void compaction_ignores_a_rebuilt_disk(void)
+{
+    expect_compaction_after(restart_after_a_rebuild);
+    chunkservers_start(0, 1);
 }
 
 const struct drill rollback_drills[] = {
@@ -422,5 +492,8 @@ const struct drill rollback_drills[] = {
     DRILL(no_change_of_layout_after_a_rollback, 3, 1, 2, .metaservers = 3),
     DRILL(no_cooling_after_a_rollback, 4, 1, 2, .metaservers = 3),
     DRILL(jobs_await_a_dead_disk_only_after_a_start, 4, 1, 2, .metaservers = 3),
+    DRILL(compaction_outlasts_a_dead_disk, 3, 1, 3),
+    DRILL(compaction_outlasts_most_disks, 2, 1, 2),
+    DRILL(compaction_ignores_a_rebuilt_disk, 3, 1, 2),
     {NULL, NULL, {0}},
 };
