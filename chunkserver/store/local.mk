@@ -31,4 +31,5 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_reserve.c \
     %D%/store_sizes.c \
     %D%/store_sync.c \
-    %D%/store_walk.c %D%/store_orphans.h
+    %D%/cleanup/store_trash.c %D%/cleanup/store_trash.h \
+    %D%/cleanup/store_walk.c %D%/cleanup/store_orphans.h

@@ -33,7 +33,6 @@
 #include "chunkserver/store/store_private.h"
 #include "common/base/bundle.h"
 #include "common/base/level.h"
-#include "common/base/wall.h"
 #include "common/base/banned.h"
 
 enum { RESERVE_PER_MILLE_DEFAULT = 50 };
@@ -587,60 +586,4 @@ int store_suspects(struct store *s, struct store_cursor *cursor, struct store_en
                    uint32_t capacity, uint32_t *ret_count)
 {
     return list_everywhere(s, true, cursor, ret_entries, capacity, ret_count);
-}
-
-/* A file from a clock that was ahead would take space until that date, so it gets today's. `rest`
- * is the part of its name behind the date. */
-static void trash_date_anew(struct store *s, const char *name, uint64_t entered_s, const char *rest)
-{
-    enum { DAY_S = 24 * 3600 };
-    char dated[TRASH_NAME_SIZE];
-    uint64_t now_s = (uint64_t)(wall_cluster_ns() / 1000000000);
-    if (entered_s <= now_s + DAY_S)
-        return;
-    (void)snprintf(dated, sizeof dated, "%llu%s", (unsigned long long)now_s, rest);
-    (void)renameat(s->trash, name, s->trash, dated); /* else the next purge tries again */
-}
-
-/* A file's name in trash/ begins with the second at which it arrived. Files that are kept for the
- * operator have a prefix, and so never match. */
-int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count)
-{
-    uint32_t count = 0;
-    int fd = openat(s->trash, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (!dir)
-        return err_from_errno(errno);
-    for (struct dirent *d; count < STORE_PURGE_MAX && (d = readdir(dir));) {
-        char *end;
-        unsigned long long entered_s = strtoull(d->d_name, &end, 10);
-        if (end == d->d_name || *end != '.')
-            continue;
-        if (entered_s >= before_s)
-            trash_date_anew(s, d->d_name, entered_s, end);
-        else if (unlinkat(s->trash, d->d_name, 0) == 0)
-            count++;
-    }
-    (void)closedir(dir);
-    *ret_count = count;
-    return 0;
-}
-
-uint64_t store_trash_bytes(struct store *s)
-{
-    enum { SAMPLE_MAX = 1000 }; /* each may cost a seek */
-    uint64_t count = 0, sampled = 0, bytes = 0;
-    struct stat st;
-    int fd = openat(s->trash, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (!dir)
-        return 0;
-    for (const struct dirent *d; (d = readdir(dir));)
-        if (d->d_name[0] != '.' && count++ < SAMPLE_MAX &&
-            fstatat(s->trash, d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
-            sampled++;
-            bytes += (uint64_t)st.st_blocks * 512;
-        }
-    (void)closedir(dir);
-    return sampled ? bytes / sampled * count : 0;
 }

@@ -15,6 +15,9 @@
  * the queue. It goes first to the in-sync members, and then to the receivers. In the other order,
  * a source would hear of the delete from its receiver, and keep its own copy in trash/.
  *
+ * A full disk also loses slots, and then keeps their chunks as strays. No table says where strays
+ * are. So while a disk is short of space, the targets that report any get all rows of a window.
+ *
  * A table that only garbage uses would wait for ever if all disks of its class are dead, and these
  * could then not be removed. So its rows go without any delete, and then the table goes. A disk
  * that returns after all finds only strays of a table that is gone, and deletes them.
@@ -41,6 +44,7 @@ enum {
     WINDOW_ROWS = 4096,
     SCAN_ROWS = 65536,      /* rows that are looked at for one window */
     EARLY_AGAIN_MS = 30000, /* at least, between two passes of early windows over the queue */
+    HOLDERS_MAX = 16,       /* bounds the leader's traffic; further strays go by their age */
 };
 
 enum window_kind { WINDOW_FINAL, WINDOW_SOURCES, WINDOW_RECEIVERS };
@@ -72,6 +76,8 @@ struct garbage {
         uint64_t after, last; /* the rows up to `after` are done; the open window ends at `last` */
         uint64_t table_version, begun_ms; /* at the beginning of the pass */
     } early;
+    uint32_t holders[HOLDERS_MAX]; /* the targets whose strays this window deletes, too */
+    unsigned holder_count;
     bool proposing;
     struct map parts; /* target -> struct part */
 };
@@ -150,6 +156,29 @@ static bool is_addressed(enum window_kind kind, enum slot_state state)
     return kind == WINDOW_FINAL || state == SLOT_SYNCING;
 }
 
+static void find_holders(const struct metaserver *m, struct garbage *c)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    c->holder_count = 0;
+    if (c->kind != WINDOW_FINAL || m->is_data_ample)
+        return;
+    for (unsigned i = 0; i < table->target_count && c->holder_count < HOLDERS_MAX; i++) {
+        const struct target *t = &table->targets[i];
+        const struct target_report *heard = targets_report(m, t->id);
+        if (t->state == TARGET_UP && heard && heard->figures.stray_bytes > 0)
+            c->holders[c->holder_count++] = t->id;
+    }
+}
+
+static void add_to_holders(struct garbage *c, const struct shard *s,
+                           const struct rec_chunk_ref *chunk)
+{
+    enum slot_state state;
+    for (unsigned i = 0; i < c->holder_count; i++)
+        if (!shard_has_member(s, chunk->layout, c->holders[i], &state))
+            add_chunk(c, c->holders[i], chunk);
+}
+
 /* `s` is NULL if the row has nothing to delete, as when a restore has left its table out. */
 static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shard,
                     const struct shard *s)
@@ -163,6 +192,8 @@ static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shar
             add_chunk(c, s->slot[slot].target, &chunk);
     if (has_incoming && is_addressed(c->kind, s->move.state))
         add_chunk(c, s->move.incoming, &chunk);
+    if (s && !layout_is_cold(g->layout))
+        add_to_holders(c, s, &chunk);
     c->rows[c->row_count] = (struct rec_garbage_ref){.seq = g->seq};
     c->places[c->row_count].shard = shard;
     c->places[c->row_count].layout = s ? g->layout : 0;
@@ -196,6 +227,7 @@ static unsigned open_window(struct metaserver *m, struct garbage *c, enum window
     CHECK(c->row_count == 0 && c->parts.count == 0 && !c->proposing);
     CHECK(!fs_config(m->fs, CONFIG_hold_deletes));
     c->kind = kind;
+    find_holders(m, c);
     while (c->row_count < WINDOW_ROWS && looked_at < SCAN_ROWS &&
            fs_next_garbage(meta_view(m), g.seq, &g) == 0 && g.seq <= last) {
         looked_at++;

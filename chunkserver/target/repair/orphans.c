@@ -12,7 +12,7 @@
  * repeats them. */
 #include <stdlib.h>
 
-#include "chunkserver/store/store_orphans.h"
+#include "chunkserver/store/cleanup/store_orphans.h"
 #include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"

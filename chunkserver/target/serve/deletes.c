@@ -14,6 +14,10 @@
  * ends the batch. d->batch is the number of the batch under way, or 0, and heartbeats report
  * batch_done.
  *
+ * A resync can be faster than the batch: it finds that the source lacks the chunk, and moves the
+ * receiver's copy to trash/. The leader's delete proves that no file needs that copy, so each batch
+ * first removes such copies. A target that has left the chunk's shard deletes its stray, if any.
+ *
  * The store flushes its intent log before each delete. So the deleters *announce* many rows at
  * once, which then share one flush.
  *
@@ -22,6 +26,7 @@
  * the leader has found to belong to no file (deletes_dead_part). */
 #include <stdlib.h>
 
+#include "chunkserver/store/cleanup/store_trash.h"
 #include "chunkserver/target/serve/co.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -92,7 +97,7 @@ bool deletes_may_hit(const struct disk_target *dt, const struct chunk_id *id, ui
     return d->dead_part_count > 0;
 }
 
-struct cold_delete {
+struct store_delete {
     struct store *store;
     const struct rec_chunk_ref *chunk;
 };
@@ -100,13 +105,34 @@ struct cold_delete {
 /* On a worker. Deletes whichever parts of the chunk this disk has. */
 static int delete_all_parts(void *arg)
 {
-    const struct cold_delete *d = arg;
+    const struct store_delete *d = arg;
     int status = 0;
     for (unsigned part = 0; status == 0 && part < layout_copies(d->chunk->layout); part++) {
         struct chunk_id id = part_id(&d->chunk->id, d->chunk->layout, part);
         status = delete_if_present(d->store, &id, false);
     }
     return status;
+}
+
+/* ---- strays, which the core does not know either ---- */
+
+/* On a worker. The store knows a chunk by its id alone, and one in another shard stays (S29). */
+static int delete_stray(void *arg)
+{
+    const struct store_delete *d = arg;
+    struct store_entry e;
+    if (store_stat(d->store, &d->chunk->id, &e) != 0 || e.layout != d->chunk->layout ||
+        e.shard != d->chunk->shard)
+        return 0;
+    return delete_if_present(d->store, &e.id, false);
+}
+
+/* True if this target's table has the chunk's shard, and the target is no member of it. */
+static bool has_left(const struct disk_target *dt, const struct rec_chunk_ref *row)
+{
+    const struct shard *s = shard_table_shard(&dt->table, row->layout, row->shard);
+    enum slot_state state;
+    return s && !shard_has_member(s, row->layout, dt->target, &state);
 }
 
 /* ---- deleters ---- */
@@ -136,7 +162,7 @@ static unsigned deleters_wanted(const struct disk_target *dt)
     return yields ? DELETERS_WITH_CLIENTS : DELETERS_MAX;
 }
 
-struct announcement {
+struct row_range {
     struct store *store;
     const struct rec_chunk_ref *first, *end;
 };
@@ -144,7 +170,7 @@ struct announcement {
 /* On a worker. */
 static int announce(void *arg)
 {
-    const struct announcement *a = arg;
+    const struct row_range *a = arg;
     struct bytes ids = {0};
     for (const struct rec_chunk_ref *row = a->first; row < a->end; row++) {
         bool is_cold = layout_is_cold(row->layout);
@@ -166,11 +192,12 @@ static int delete_row(struct co *co, const struct deletes *d, uint32_t index)
     const struct rec_chunk_ref *row = &d->rows[index];
     uint32_t end = d->count - index < ANNOUNCED_COUNT ? d->count : index + ANNOUNCED_COUNT;
     if (index % ANNOUNCED_COUNT == 0)
-        (void)co_work(co, dt->behind, announce,
-                      &(struct announcement){dt->store, row, d->rows + end});
+        (void)co_work(co, dt->behind, announce, &(struct row_range){dt->store, row, d->rows + end});
     CHECK(layout_is_table(row->layout) && !chunk_id_is_part(&row->id)); /* see deletes_take */
     if (layout_is_cold(row->layout))
-        return co_work(co, dt->behind, delete_all_parts, &(struct cold_delete){dt->store, row});
+        return co_work(co, dt->behind, delete_all_parts, &(struct store_delete){dt->store, row});
+    if (d->knows_members && has_left(dt, row))
+        return co_work(co, dt->behind, delete_stray, &(struct store_delete){dt->store, row});
     return co_delete(co, row);
 }
 
@@ -194,15 +221,36 @@ static void run_deleter(struct co *co, void *arg)
 
 /* ---- batches ---- */
 
-/* True if this target is no member of the chunk's shard, so that it can skip the delete. Only a
- * table as new as the leader's can tell. */
-static bool is_elsewhere(const struct disk_target *dt, const struct msg_heartbeat_r *m,
-                         const struct rec_chunk_ref *row)
+/* On a worker. The rows do not change while their batch is under way. */
+static int forget_quarantined(void *arg)
 {
-    const struct shard *s = shard_table_shard(&dt->table, row->layout, row->shard);
-    enum slot_state state;
-    return dt->table.version >= m->table_version && s &&
-           !shard_has_member(s, row->layout, dt->target, &state);
+    const struct row_range *all = arg;
+    struct store_entry *deleted = xcalloc((size_t)(all->end - all->first) + 1, sizeof *deleted);
+    uint32_t count = 0;
+    for (const struct rec_chunk_ref *row = all->first; row < all->end; row++)
+        if (!layout_is_cold(row->layout)) /* parts have no resync */
+            deleted[count++] =
+                (struct store_entry){.id = row->id, .layout = row->layout, .shard = row->shard};
+    store_trash_forget(all->store, deleted, count);
+    free(deleted);
+    return 0;
+}
+
+static void run_first_deleter(struct co *co, void *arg)
+{
+    const struct deletes *d = arg;
+    CHECK(d->batch != 0 && d->next == 0);
+    (void)co_work(co, co->dt->behind, forget_quarantined,
+                  &(struct row_range){co->dt->store, d->rows, d->rows + d->count});
+    run_deleter(co, arg);
+}
+
+/* True if this target is no member of the chunk's shard, and has no strays there. */
+static bool is_elsewhere(const struct disk_target *dt, const struct rec_chunk_ref *row)
+{
+    return dt->deletes.knows_members && has_left(dt, row) &&
+           (layout_is_cold(row->layout) ||
+            store_shard_size(dt->store, row->layout, row->shard).chunks == 0);
 }
 
 /* Starts the batch of a heartbeat reply, unless it is done already or a batch is under way. */
@@ -215,13 +263,14 @@ void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
         return;
     CHECK(d->deleter_count == 0 && d->count == 0 && d->failed_count == 0);
     d->batch = m->delete_batch;
+    d->knows_members = dt->table.version >= m->table_version;
     d->rows = xcalloc(m->deletes.count + 1, sizeof *d->rows);
     struct slice at = m->deletes.raw;
     while (d->count < m->deletes.count && rec_chunk_ref_next(&at, &row))
         /* Skip a row that has the id of a part. A client may have forged it in a chunk slot, and
          * the store, which knows a file by its id alone, would delete that part (E17). */
-        if (layout_is_table(row.layout) && !chunk_id_is_part(&row.id) && !is_elsewhere(dt, m, &row))
+        if (layout_is_table(row.layout) && !chunk_id_is_part(&row.id) && !is_elsewhere(dt, &row))
             d->rows[d->count++] = row;
     d->deleter_count = 1;
-    (void)co_start(dt, run_deleter, d);
+    (void)co_start(dt, run_first_deleter, d);
 }

@@ -180,12 +180,13 @@ void reply_crcs(struct pending *p, struct chunk_version version, const struct st
 
 void reply_write(struct pending *p, struct chunk_version version, const struct store_action *a)
 {
+    bool makes_room = p->dt->housekeeping.was_refused || p->dt->housekeeping.yields;
     (void)a;
     struct msg_chunk_write_r m = {.version_epoch = version.epoch,
                                   .version_seq = version.seq,
                                   .blocks = p->data_blocks,
                                   .reserved = p->reserved,
-                                  .frees_space = p->dt->heartbeat.frees_space};
+                                  .frees_space = makes_room || p->dt->heartbeat.frees_space};
     metric_add(&p->dt->metrics.write_bytes, p->payload_size);
     if (checks_delay_ack(p, &m))
         return;
@@ -208,8 +209,8 @@ void reply_empty(struct pending *p, struct chunk_version version, const struct s
  * where an export is given as 1 + its id, and 0 means none. There are two cases:
  *   - p->over_limit is set, usually because the export has reached its limit. The client gets that
  *     error. lacks_space stays unset, because the leader would purge the trash of other exports.
- *   - The disk is full. If the leader has said that it can free space (frees_space), the client
- *     gets -ERR_BUSY, and tries again meanwhile (T9). */
+ *   - The disk is full. If the leader has said that it can free space (frees_space), or if
+ *     trash/ yields, the client gets -ERR_BUSY, and tries again meanwhile (T9). */
 void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
                    const struct store_action *result)
 {
@@ -224,7 +225,7 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
         p->dt->heartbeat.lacks_space = true;
         if (!p->reserves)
             p->dt->heartbeat.refused_export = 1u + p->export_id;
-        if (p->dt->heartbeat.frees_space) {
+        if (housekeeping_make_room(p->dt) || p->dt->heartbeat.frees_space) {
             status = -ERR_BUSY;
             detail = DETAIL_AWAITS_SPACE;
         }

@@ -162,5 +162,7 @@ void housekeeping_tell_work(struct disk_target *dt, struct msg_heartbeat *m);
 /* For how long the disk has not answered; 0 = it does. */
 uint64_t housekeeping_silent_ms(const struct disk_target *dt);
 bool housekeeping_is_crowded(const struct disk_target *dt); /* less than a tenth is free */
+/* A write has found no space. True if trash/ will yield, so that the writer should try again. */
+bool housekeeping_make_room(struct disk_target *dt);
 
 #endif

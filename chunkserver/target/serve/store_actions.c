@@ -125,6 +125,10 @@ static void action_end(struct store_action *a, int status)
         a->action.done.damaged = a->fault.header;
     if (a->lacks_space)
         dt->heartbeat.lacks_space = true;
+    if (a->lacks_space || status == -ERR_NO_SPACE)
+        (void)housekeeping_make_room(dt);
+    if (a->item.kind == CHAIN_WORK_STORE_DELETE && a->item.absent)
+        atomic_store(&dt->housekeeping.has_copies, true);
     housekeeping_sync_if_urgent(dt);
     log_fault(dt, a, status);
     repair_blocking_block(dt, a, status);

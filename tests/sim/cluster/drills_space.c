@@ -163,6 +163,90 @@ static void removals_free_space_for_a_resync(void)
         sample_check(&kept[i]);
 }
 
+/* One disk fills up, falls out of sync, and tries to resync until the file is removed. Its resync
+ * then races with the leader's deletes. It gets other space back at the same time, as from further
+ * chunks of the file, so its trash/ need not yield. */
+static void a_removed_hog_gives_all_space_back(void)
+{
+    const struct disk *source = site.servers[0]->drives[0].disk;
+    struct disk *small = site.servers[1]->drives[0].disk;
+    insist(GOOD, "trash off cairn:/d");
+    small->bytes = 64 * MIB;
+    small->foreign_bytes = 0;
+    uint64_t before = disk_free_bytes(small);
+    for (unsigned round = 0; round < 2; round++) {
+        small->foreign_bytes = disk_free_bytes(small) - small->bytes / 20 - 12 * MIB;
+        world_sleep_us(15 * SECOND);
+        struct sample hog = sample_create("d/0", MIB);
+        (void)sample_try_store(&hog, MIB, 16 * MIB);
+        world_sleep_us(15 * SECOND + world_below(SECOND));
+        uint64_t with_hog = disk_free_bytes(source);
+        remove_file(0);
+        for (unsigned i = 0; i < 10000 && disk_free_bytes(source) < with_hog + MIB; i++)
+            world_sleep_us(MS);
+        small->foreign_bytes = 0;
+        world_sleep_us(15 * SECOND);
+        expect_about("the disk's free bytes", disk_free_bytes(small), before, 5);
+    }
+}
+
+/* A disk has lost its slot just before the removal, as a full one does. */
+static void a_removal_reaches_strays(void)
+{
+    insist(GOOD, "trash off cairn:/d");
+    struct sample hog = sample_create("d/0", 4 * MIB);
+    struct machine *former = site.servers[server_in_chain(&hog, 1)];
+    server_leaves(former);
+    world_sleep_us(2 * MINUTE); /* beyond down_out */
+    server_returns(former);
+    crowd(CLASS_DEFAULT, 100 * MIB);
+    former->drives[0].disk->bytes = 200 * MIB; /* so it is not crowded, and keeps its grace */
+    former->drives[0].disk->foreign_bytes = 0;
+    world_sleep_us(5 * SECOND);
+    EXPECT(replicas_of(hog.inode).count == 3);
+    remove_file(0);
+    world_sleep_us(15 * SECOND);
+    EXPECT(replicas_of(hog.inode).count == 0);
+}
+
+/* The resync of the second server moves these removed files to its trash/. */
+static void fill_trash_by_an_outage(unsigned mib)
+{
+    insist(GOOD, "trash off cairn:/d");
+    make_files(mib, MIB);
+    server_leaves(site.servers[1]);
+    for (unsigned i = 0; i < mib; i++)
+        remove_file(i);
+    world_sleep_us(15 * SECOND);
+    server_returns(site.servers[1]);
+    AWAIT(watch_is_whole());
+}
+
+static void writers_get_the_space_freed_in_an_outage(void)
+{
+    fill_trash_by_an_outage(12);
+    struct disk *disk = site.servers[1]->drives[0].disk;
+    disk->foreign_bytes += disk_free_bytes(disk) - disk->bytes / 20 - 2 * MIB;
+    (void)sample_create("d/promised", 10 * MIB);
+    world_sleep_us(15 * SECOND);
+    EXPECT(watch_is_whole());
+}
+
+/* D31: a copy there may be the last one. */
+static void a_full_disk_keeps_its_trash_while_deletes_are_held(void)
+{
+    fill_trash_by_an_outage(4);
+    insist(GOOD, "config set hold_deletes 1");
+    world_sleep_us(5 * SECOND);
+    crowd(CLASS_DEFAULT, 0);
+    const struct disk *disk = site.servers[1]->drives[0].disk;
+    uint64_t before = disk_free_bytes(disk);
+    world_sleep_us(15 * SECOND);
+    EXPECT(disk_free_bytes(disk) < before + MIB);
+    insist(GOOD, "config set hold_deletes 0 --yes");
+    AWAIT(disk_free_bytes(disk) > before + 3 * MIB);
+}
+
 static void start_first(void *count)
 {
     chunkservers_start(0, *(unsigned *)count);
@@ -495,6 +579,10 @@ const struct drill space_drills[] = {
     DRILL(df_drops_a_disk_that_was_replaced, 3, 1, 2),
     DRILL(removals_free_space_in_an_outage, 2, 1, 2),
     DRILL(removals_free_space_for_a_resync, 2, 1, 2, .shards = 1),
+    DRILL(a_removed_hog_gives_all_space_back, 2, 1, 2, .shards = 1),
+    DRILL(a_removal_reaches_strays, 3, 1, 2, .shards = 1),
+    DRILL(writers_get_the_space_freed_in_an_outage, 2, 1, 2),
+    DRILL(a_full_disk_keeps_its_trash_while_deletes_are_held, 2, 1, 2),
     DRILL(freed_space_stays_free_after_an_outage, 2, 1, 2),
     DRILL(full_disks_that_are_down_are_not_ample, 2, 1, 2),
     DRILL(a_reservation_waits_for_the_disks, 2, 1, 2),

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "chunkserver/store/store_orphans.h"
+#include "chunkserver/store/cleanup/store_orphans.h"
 #include "common/base/check.h"
 #include "tests/unit/chunkserver/suites.h"
 #include "tests/world/process.h"

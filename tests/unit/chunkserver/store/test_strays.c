@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "chunkserver/store/store_orphans.h"
+#include "chunkserver/store/cleanup/store_orphans.h"
 #include "common/base/check.h"
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "common/base/banned.h"

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "chunkserver/store/store_orphans.h"
+#include "chunkserver/store/cleanup/store_orphans.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/bytes.h"
 #include "common/base/banned.h"

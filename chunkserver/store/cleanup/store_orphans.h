@@ -2,8 +2,8 @@
  * unflushed file survives without its entry in the intent log. A *sweep* removes them.
  *
  * The rules of store.h apply, but only one thread at a time may sweep a store. */
-#ifndef CAIRN_CHUNKSERVER_STORE_STORE_ORPHANS_H
-#define CAIRN_CHUNKSERVER_STORE_STORE_ORPHANS_H
+#ifndef CAIRN_CHUNKSERVER_STORE_CLEANUP_STORE_ORPHANS_H
+#define CAIRN_CHUNKSERVER_STORE_CLEANUP_STORE_ORPHANS_H
 
 #include "chunkserver/store/store.h"
 
