@@ -19,6 +19,7 @@
 #include "metaserver/background/time_jumps.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
+#include "metaserver/fs/servers/default_replicas.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/members/state_hash.h"
 #include "metaserver/node/clocks.h"
@@ -63,6 +64,10 @@ static void propose_cluster_init(struct metaserver *m)
                                     .shard_count = (uint32_t)m->options.shards,
                                     .initial_targets = (uint32_t)m->options.initial_targets,
                                     .level = this_program.level_max};
+    if (m->options.replicas == 0) { /* first_replicas.c will decide */
+        init.copies = REPLICAS_AT_FIRST;
+        init.initial_targets = INITIAL_TARGETS_UNCHOSEN;
+    }
     m->is_init_under_way = true;
     changes_propose(m, MESSAGE_OF(cluster_init, &init), on_init_done, NULL);
 }

@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "metaserver/fs/servers/default_replicas.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
@@ -37,6 +38,8 @@ static struct plan_options plan_options_of(const struct metaserver *m)
     o.receptions_max = (uint32_t)fs_config(m->fs, CONFIG_receptions_max);
     o.sends_max = (uint32_t)fs_config(m->fs, CONFIG_sends_max);
     o.initial_targets = counts.initial_targets;
+    if (o.initial_targets == INITIAL_TARGETS_UNCHOSEN)
+        o.initial_targets = (uint32_t)m->options.initial_targets;
     o.layouts_wanted = fs_layouts_wanted(m->fs);
     return o;
 }

@@ -8,6 +8,7 @@
 #include "metaserver/background/unflushed_tails.h"
 #include "metaserver/chunkservers/allowlist.h"
 #include "metaserver/chunkservers/chunkservers.h"
+#include "metaserver/jobs/first_replicas.h"
 #include "metaserver/jobs/jobs.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/sessions/sessions.h"
@@ -40,6 +41,7 @@ void chunkservers_tick(struct metaserver *m)
     planning_tick(m);
     restoring_tick(m);
     unflushed_tails_tick(m);
+    first_replicas_tick(m);
     jobs_tick(m);
     layout_job_tick(m);
     expiry_tick(m);

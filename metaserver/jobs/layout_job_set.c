@@ -8,6 +8,7 @@
 
 #include <sys/stat.h>
 
+#include "metaserver/jobs/first_replicas.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/targets/targets.h"
@@ -72,7 +73,10 @@ static int check_and_pin(struct metaserver *m, const struct rpc_request *request
 
 static void on_applied(struct metaserver *m, struct rpc_request *request, struct slice reply)
 {
-    (void)request, (void)reply;
+    struct msg_meta_set_copies set;
+    (void)reply;
+    if (decode_meta_set_copies(request->body, &set) == 0)
+        first_replicas_on_set(m, set.copies);
     m->plan_at_ms = 0; /* run the planner now: the new layout may need a shard table */
 }
 

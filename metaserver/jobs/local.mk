@@ -1,6 +1,7 @@
 # metaserver/jobs: drains and changes of layout at the leader.
 noinst_LIBRARIES += %D%/libjobs.a
 %C%_libjobs_a_SOURCES = \
+    %D%/first_replicas.c %D%/first_replicas.h \
     %D%/job_requests.c %D%/job_requests.h \
     %D%/jobs.c %D%/jobs.h \
     %D%/jobs_text.c %D%/jobs_text.h \

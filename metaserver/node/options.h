@@ -31,8 +31,8 @@
     X(net, encrypt, TEXT, "yes", 0, 0, "yes (between machines) or always (also within a machine)") \
     X(net, peers, TEXT, "", 0, 0,                                                                  \
       "initial metaservers, including this one: ID=host:port,ID=host:port")                        \
-    X(cluster, replicas, NUMBER, "2", 1, COPIES_MAX,                                               \
-      "replicas of new files; fixed when the cluster is created")                                  \
+    X(cluster, replicas, NUMBER, "0", 0, COPIES_MAX,                                               \
+      "replicas of a new cluster's files; 0 = 3, or 2 with fewer than three servers")              \
     X(cluster, shards, NUMBER, "1024", 1, SHARD_COUNT_MAX,                                         \
       "number of shards, a power of two; fixed when the cluster is created")                       \
     X(cluster, initial_targets, NUMBER, "2", 1, 4096,                                              \

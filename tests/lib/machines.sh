@@ -92,7 +92,7 @@ gets_well() { wait_for 60 on "$1" cairn health || on "$1" cairn health; } # SERV
 # By docs/guide/deploy.md.
 make_cluster() { # SERVERS...
     local host
-    on "$1" cairn cluster init --shards 256 > "$work/line" || return
+    on "$1" cairn cluster init --replicas 2 --shards 256 > "$work/line" || return
     for host in "${@:2}"; do on "$host" cairn join "$(line_of "$work/line")" || return; done
     gets_well "$1"
 }

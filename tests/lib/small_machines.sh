@@ -26,14 +26,14 @@ END
 }
 new_disk() { mkdir -p "$1" && mount -t tmpfs -o mode=755,size=600m disk "$1"; }
 line_of() { sed -n "s/^  sudo cairn join '\([^']*\)'.*/\1/p"; }
-# servers_up HOST...: the first founds the cluster. Each has the disk /mnt/HOST.
+# servers_up HOST...: the first founds the cluster, with two replicas. Each has the disk /mnt/HOST.
 servers_up() {
     local host daemon
     for host; do
         mkdir -p "$work/$host"/{etc,lib} && chown cairn "$work/$host/lib" && ip address add "$(address "$host")/32" dev lo && new_disk "/mnt/$host" || return
         for daemon in metaserver chunkserver; do mkdir -p "$D/$host-$daemon" && ln -s "$work/$host/lib/$daemon.log" "$D/$host-$daemon/log"; done
         if [ "$host" = "$1" ]; then
-            line=$(on "$host" cairn cluster init --shards 64 --address "$(address "$host")" --disk "/mnt/$host" | line_of)
+            line=$(on "$host" cairn cluster init --replicas 2 --shards 64 --address "$(address "$host")" --disk "/mnt/$host" | line_of)
         else
             on "$host" cairn join "$line" --address "$(address "$host")" --disk "/mnt/$host" || return
         fi

@@ -133,8 +133,12 @@ static int run_cluster_init(const struct arguments *a)
     unsigned shards = option_number_or_die(a, "shards", SHARDS_DEFAULT, SHARDS_MIN, SHARDS_MAX);
     if ((shards & (shards - 1)) != 0)
         die(EXIT_USAGE, "--shards: %u is not a power of two", shards);
+    unsigned replicas = 0;
+    if (option_given(a, "replicas"))
+        replicas = option_number_or_die(a, "replicas", 0, 1, COPIES_MAX);
     struct host *h = find_host(a, NULL);
     h->shard_count = shards;
+    h->replicas = replicas;
     bool is_repeated = read_own_key(&key);
     if (is_repeated && !was_founded_here(h))
         die(EXIT_REFUSED,
@@ -168,10 +172,12 @@ const struct command command_cluster_init = {
     .name = "init",
     .run = run_cluster_init,
     .usage = "[--disk DIRECTORY]... [--class CLASS] [--zone NAME] [--rack NAME] "
-             "[--address HOST] [--shards N]",
+             "[--address HOST] [--replicas N] [--shards N]",
     .summary = "create a cluster with this machine as its first server, and print a join line",
     .examples = "sudo cairn cluster init --disk /mnt/d1 --disk /mnt/d2\n",
     .options = {HOST_OPTIONS,
+                {"replicas", 0, OPTION_VALUE, "N",
+                 "replicas of each file (default 3, or 2 with fewer than three servers)"},
                 {"shards", 0, OPTION_VALUE, "N",
                  "a power of two; cannot be changed later (default 16384, for up to 2,000 disks)"}},
 };

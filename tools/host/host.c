@@ -283,20 +283,22 @@ bool host_has_meta(unsigned number)
 
 int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why)
 {
-    char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], shards[32] = "";
+    char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], shards[32] = "", replicas[32] = "";
     bool joined;
     if (joins && read_meta(&joined) == number && joined)
         return set_metadata_only(h->is_metadata_only, why); /* the operator may have edited it */
     host_at(h, HOST_META_PORT, listen);
     if (h->shard_count)
         (void)snprintf(shards, sizeof shards, "shards = %u\n", h->shard_count);
+    if (h->replicas)
+        (void)snprintf(replicas, sizeof replicas, "replicas = %u\n", h->replicas);
     /* initial_targets is one more than this machine has, so that the cluster's first write waits
      * for another server. */
     (void)snprintf(text, sizeof text,
                    "; see cairn-metaserver --help\n[node]\nid = %u\ndata = " DATA
-                   "/m%u\n%sjoin = %s\n[net]\nlisten = %s\n[cluster]\ninitial_targets = %u\n%s",
+                   "/m%u\n%sjoin = %s\n[net]\nlisten = %s\n[cluster]\ninitial_targets = %u\n%s%s",
                    number, number, h->is_metadata_only ? METADATA_ONLY : "", joins ? "yes" : "no",
-                   listen, (h->disk_count ? h->disk_count : 1) + 1, shards);
+                   listen, (h->disk_count ? h->disk_count : 1) + 1, shards, replicas);
     int status = make_dir(h, DATA, 0755, why);
     return status ? status : put_config(DEV_META, text, why);
 }

@@ -28,6 +28,7 @@ struct host {
     struct zone_choice place;
     bool is_metadata_only; /* it gets no chunkserver */
     unsigned shard_count;  /* of the cluster that it founds; else 0 */
+    unsigned replicas;     /* likewise; 0 = the default */
     uid_t user;            /* of the daemons: "cairn" if that user exists, else root */
     gid_t group;
 };

@@ -14,6 +14,7 @@
  * file, unless the trash has it. An open orphan is also *charged* to its quota. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/fs/servers/default_replicas.h"
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/check.h"
@@ -146,7 +147,7 @@ static int answer_open(struct op *o, uint64_t session)
         return -ERR_CORRUPT;
     struct msg_session_open_r reply = {.session = session,
                                        .timeout_ms = FS_SESSION_TIMEOUT_MS,
-                                       .copies = layout_copies(s->layout),
+                                       .copies = fs_default_replicas(o->fs, o->view),
                                        .shard_count = s->shard_count,
                                        .time_ns = o->now_ns,
                                        .rights = row.rights,

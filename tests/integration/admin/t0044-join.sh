@@ -79,7 +79,7 @@ holds() { [ "$(status_of "$1")" = True ]; }
 
 umask 077 # the daemons can read what such an admin makes
 echo 'PRUNEPATHS="/tmp"' | on n4 tee /etc/updatedb.conf > /dev/null
-check "the first server" run n1 cluster init --shards 256 # t0050 has the default
+check "the first server" run n1 cluster init --replicas 2 --shards 256 # t0050 has the default
 line=$(line_of "$work/n1.out")
 check "the same command again does no harm" run n1 cluster init
 check "somebody begins another cluster" run n5 cluster init

@@ -55,7 +55,7 @@ check "all of docs/ is installed" has_all_documents
 
 refuse "without a configuration a daemon says what to do" 2 "metaserver.conf.sample" "$work/inside" cairn-metaserver --config /etc/cairn/metaserver.conf
 configure() { # NAME: the sample with its commented lines filled in
-    sed "s/^;peers = .*/peers = 1=127.0.0.1:7001/; s/^;metaservers = .*/metaservers = 127.0.0.1:7001/; s/^replicas = .*/replicas = 1/; s/^;initial_targets = .*/initial_targets = 1/" \
+    sed "s/^;peers = .*/peers = 1=127.0.0.1:7001/; s/^;metaservers = .*/metaservers = 127.0.0.1:7001/; s/^;replicas = .*/replicas = 1/; s/^;initial_targets = .*/initial_targets = 1/" \
         "$tree/etc/cairn/$1.conf.sample" > "$tree/etc/cairn/$1.conf"
     inside "cairn-$1" --config "/etc/cairn/$1.conf" --check-config
 }

@@ -23,7 +23,7 @@ print($1)"; }
 holds() { [ "$(status_of "$1")" = True ]; }
 is_whole() { holds 's["health"] == "HEALTH_OK"'; }
 join() { on "$1" cairn join "${@:2}" > "$work/$1.out" 2>&1; }
-init() { on n1 cairn cluster init | tee "$work/n1.out"; }
+init() { on n1 cairn cluster init --replicas 2 | tee "$work/n1.out"; }
 check "the first server" init
 line=$(line_of "$work/n1.out")
 check "the second one, with an address" join n2 "$line" --address 10.0.0.12

@@ -61,6 +61,7 @@ open_page tutorial.md
 for host in n2 n3; do type_until "'LINE' --disk /mnt/d1"; done
 wait_for 10 on n1 cairn health # no person types at once
 type_until "cairn health"
+check "three servers give three replicas" prints '^replicas 3 ' on n1 cairn status
 for host in n1 n2 n3; do check "$host has its chunks on the disk" prints '^xfs$' on $host stat -f -c %T /mnt/d1/cairn/label; done
 
 type_until "quota ls /mnt/cairn/home/bob"

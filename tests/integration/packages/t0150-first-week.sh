@@ -31,7 +31,7 @@ new_disk() { # HOST DIRECTORY
 }
 found() {
     local host
-    new_disk n3 /mnt/d1 && new_disk n3 /mnt/d2 && ann n1 "sudo cairn cluster init --shards 256" > "$work/line" || return
+    new_disk n3 /mnt/d1 && new_disk n3 /mnt/d2 && ann n1 "sudo cairn cluster init --replicas 2 --shards 256" > "$work/line" || return
     for host in n2 n3 n4 n5; do
         ann $host "sudo cairn join $(line_of "$work/line") $([ $host != n3 ] || echo --disk /mnt/d1 --disk /mnt/d2)" || return
     done

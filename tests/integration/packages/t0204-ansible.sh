@@ -65,7 +65,7 @@ all:
     ansible_ssh_private_key_file: $work/id
     ansible_ssh_args: -F none -o ControlMaster=auto -o ControlPersist=20s -o StrictHostKeyChecking=no -o UserKnownHostsFile=$work/known
     cairn_package_directory: $work/offered
-    cairn_init_options: [--shards, 256]
+    cairn_init_options: [--replicas, 2, --shards, 256]
     cairn_upgrade_timeout_s: 120
 END
 set_for() { printf '%s\n' "ansible_host: $(address "$1")" "${@:2}" > "$work/inventory/host_vars/$1.yml"; } # HOST [LINES...]

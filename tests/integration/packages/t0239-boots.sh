@@ -20,7 +20,7 @@ for host in $servers; do
         echo "/mnt/d2/disk /mnt/d1 none bind,nofail,x-systemd.before=cairn-chunkserver.service 0 0" >> /etc/fstab && mount /mnt/d1'
     sed -n '/^    \[Unit\]/,/^    WantedBy/s/^    //p' "$top/docs/guide/shutdown.md" > "$(seen "$host" /etc/systemd/system/cairn-ups.service)"
 done
-on n1 cairn cluster init --disk /mnt/d1 > "$work/line"
+on n1 cairn cluster init --replicas 2 --disk /mnt/d1 > "$work/line"
 for host in n2 n3; do check "$host joins" on $host cairn join "$(line_of "$work/line")" --disk /mnt/d1; done
 is_whole() { on n1 cairn health; }
 check "all is well" wait_for 60 is_whole

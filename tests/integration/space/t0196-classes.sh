@@ -15,7 +15,7 @@ enter() { # HOST WORDS...
             cairn "${@:2}" --address "$(address "$host")" --disk "/mnt/slow/$host-1" --disk "/mnt/slow/$host-2"
 }
 add_fast() { new_disk "/mnt/fast/$1" && mount -o remount,size=200m "/mnt/fast/$1" && on "$1" cairn disk add "/mnt/fast/$1" --class ssd; }
-line=$(enter n1 cluster init --shards 64 2>&1 | line_of)
+line=$(enter n1 cluster init --replicas 2 --shards 64 2>&1 | line_of)
 check "three servers" eval 'enter n2 join "$line" && enter n3 join "$line" && wait_for 60 on n1 cairn health'
 export CAIRN_CLUSTER=$work/n1/lib
 "$cairn" mount "$CAIRN_CLUSTER" "$M" > /dev/null 2>&1 || { not_ok "a mount"; exit 1; }

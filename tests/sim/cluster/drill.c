@@ -9,6 +9,7 @@
 
 #include "common/base/stripe.h"
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/drills_founding.h"
 #include "tests/sim/cluster/points.h"
 #include "tests/sim/cluster/story.h"
 #include "tests/sim/cluster/verdict.h"
@@ -444,15 +445,24 @@ void expect_sound(void)
 /* ---- the story ---- */
 
 static const struct drill *const tables[] = {
-    cold_drills,   policy_drills,     loss_drills,       link_drills,
-    resync_drills, store_drills,      class_drills,      rights_drills,
-    put_drills,    succession_drills, metaserver_drills, replica_drills,
-    target_drills, authority_drills,  restore_drills,    history_drills,
-    path_drills,   zone_drills,       figure_drills,     cache_drills,
-    owner_drills,  small_drills,      bundle_drills,     rewrite_drills,
-    space_drills,  silence_drills,    reconnect_drills,  rollback_drills,
-    time_drills,   machine_drills,    mark_drills,       revert_drills,
-    NULL};
+    cold_drills,       policy_drills,
+    loss_drills,       link_drills,
+    resync_drills,     store_drills,
+    class_drills,      rights_drills,
+    put_drills,        succession_drills,
+    metaserver_drills, replica_drills,
+    target_drills,     authority_drills,
+    restore_drills,    history_drills,
+    path_drills,       zone_drills,
+    figure_drills,     cache_drills,
+    owner_drills,      small_drills,
+    bundle_drills,     rewrite_drills,
+    space_drills,      silence_drills,
+    reconnect_drills,  rollback_drills,
+    time_drills,       machine_drills,
+    mark_drills,       revert_drills,
+    founding_drills,   NULL,
+};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)

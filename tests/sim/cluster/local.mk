@@ -46,6 +46,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_caches.c \
     %D%/drills_classes.c \
     %D%/drills_cold.c \
+    %D%/drills_founding.c %D%/drills_founding.h \
     %D%/drills_history.c \
     %D%/drills_links.c \
     %D%/drills_loss.c \

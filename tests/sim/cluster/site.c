@@ -125,11 +125,13 @@ static void write_metaserver(struct machine *server, const char *peers)
     add(text, "[node]\nmetadata_only = %s\n", yields ? "yes" : "no");
     add(text,
         "id = %u\ndata = /var/lib/cairn/m%u\njoin = %s\n[net]\nlisten = %s:%u\npeers = %s\n"
-        "[cluster]\nreplicas = %u\nshards = %u\ninitial_targets = %u\ndown_out = %us\n"
-        "[store]\ncheckpoint_every = %us\ndatabase_max = %uMiB\n",
+        "[cluster]\nshards = %u\ninitial_targets = %u\ndown_out = %us\n",
         server->meta_id, server->meta_id, server->founds ? "no" : "yes", server->host->address,
-        META_PORT, peers, site.replicas, drawn.shards, drawn.initial_targets, drawn.down_out_s,
-        drawn.checkpoint_s, site.shape.database_mib ? site.shape.database_mib : 1024);
+        META_PORT, peers, drawn.shards, drawn.initial_targets, drawn.down_out_s);
+    if (site.shape.servers == 0 || site.shape.replicas != 0)
+        add(text, "replicas = %u\n", site.replicas);
+    add(text, "[store]\ncheckpoint_every = %us\ndatabase_max = %uMiB\n", drawn.checkpoint_s,
+        site.shape.database_mib ? site.shape.database_mib : 1024);
     files_write(server->host, METASERVER_CONF, slice_str(text));
 }
 
@@ -423,7 +425,8 @@ static void draw_codes(void)
 /* Returns the number of servers. */
 static unsigned take_shape(void)
 {
-    site.replicas = site.replicas_max = site.shape.replicas;
+    /* A shape without replicas leaves their number to the cluster, which begins with two. */
+    site.replicas = site.replicas_max = site.shape.replicas != 0 ? site.shape.replicas : 2;
     site.second_class = site.shape.second_class;
     site.meta_count = site.shape.metaservers != 0 ? site.shape.metaservers : 1;
     site.is_nearly_full = false;

@@ -61,10 +61,10 @@ void daemons_start(unsigned which)
     (void)snprintf(id, sizeof id, "%u", which + 1);
     (void)snprintf(reserve, sizeof reserve, "CAIRN_RESERVE=%llu",
                    (unsigned long long)f.reserve_bytes);
-    const char *argv[] = {"metaserver", "--id",     id,         "--data",
-                          DAEMON_DATA,  "--listen", d->address, "--peers",
-                          f.peers,      "--shards", "8",        "--initial-targets",
-                          "2",          "--lease",  "1s",       NULL};
+    const char *argv[] = {
+        "metaserver", "--id",    id,      "--data",     DAEMON_DATA, "--listen",
+        d->address,   "--peers", f.peers, "--shards",   "8",         "--initial-targets",
+        "2",          "--lease", "1s",    "--replicas", "2",         NULL};
     const char *env[] = {"CAIRN_KEY_FILE=" KEY_FILE, f.reserve_bytes ? reserve : NULL, NULL};
     process_destroy(d->process);
     d->has_ended = false;
