@@ -156,6 +156,7 @@ struct chain_inventory {
 /* One member's copy of a chunk. */
 struct chain_copy {
     bool exists, suspect, damaged, lost; /* as in struct chain_done */
+    bool is_relied_on; /* the authority's own, after a promise without its witnesses (H12) */
     struct chunk_version version;
 };
 /* The rule of docs/internals/authority.md: whether `theirs` shall take the place of `ours`. Any
@@ -349,6 +350,7 @@ struct chain_work {
     enum shard_report_kind report;
     uint32_t witnesses[COPIES_MAX]; /* STORE_ADOPT: targets; 0 ends the list */
     bool went_back;                 /* STORE_ADOPT: this disk went back to an older state */
+    bool is_relied_on;              /* STORE_ADOPT: as in struct chain_copy */
 };
 
 /* A zeroed struct is an empty list. chain_step appends; the caller sets count = 0. */

@@ -134,6 +134,7 @@ struct chain_shard {
     int64_t fence_until_ms;
     struct shard_proof proof; /* of the view; zero unless we are in sync */
     uint64_t first_epoch;     /* the first that this process saw; it makes no version below */
+    bool has_gone_back;       /* proof.went_back, and afterwards while witnesses are left */
     bool wants_writes;        /* REPORT_WRITES is due in this epoch, */
     int64_t writes_report_ms; /* and is sent next at this time */
     uint64_t source_job; /* the source's latest resync job; requests of older jobs are refused */
@@ -315,15 +316,19 @@ void shard_free(struct chain *c, struct chain_shard *s);
 void shard_fence_lift(struct chain *c, struct chain_shard *s);
 
 /* proof.c: the authority after a full restart */
+/* Takes the marks of a new view, after its members. */
+void proof_set(struct chain_shard *s, struct shard_proof proof);
 /* Whether a chunk is compared with the witnesses when it is loaded. */
 bool proof_asks(const struct chain_shard *s);
 void proof_load(struct chain *c, struct chain_chunk *k);
 /* Call it before an acknowledgement. True: a slot outside the in-sync set is still marked complete,
  * so the acknowledgement must wait for the next epoch. Asks the leader to clear the mark. */
 bool proof_holds_acks(struct chain *c, struct chain_shard *s);
+/* The same before a read. True only if the authority serves without a complete witness. */
+bool proof_holds_reads(struct chain *c, struct chain_shard *s);
 /* Whether a client's sync must give the chunk a new version. */
 bool proof_versions_sync(const struct chain_chunk *k);
-/* True if client writes wait until the witnesses have been compared. */
+/* True if clients wait until the witnesses have been compared. */
 bool proof_is_urgent(const struct chain_shard *s);
 /* One chunk of a walk with a witness; NULL = that side has none. True: it must be loaded. */
 bool proof_look(struct chain *c, const struct resync *job, const struct chain_inventory *own,

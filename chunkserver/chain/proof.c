@@ -6,7 +6,9 @@
  * The shard table marks a slot that is no longer in sync as *complete* while nothing was
  * acknowledged without it. Witnesses are chosen by that mark, so it must stay true. Before its
  * first acknowledgement, the chain therefore asks the leader to clear the mark (REPORT_WRITES), and
- * waits for the new epoch. `wants_writes` is set during that wait.
+ * waits for the new epoch. `wants_writes` is set during that wait. The chain does the same before
+ * it serves a read without a witness, and the leader before it makes a promise of its own. A
+ * witness without the mark is *late*: it only supplies what the authority cannot use (H12).
  *
  * chain_shard.proof summarizes the marks. `present` and `away` count the witnesses that are up and
  * down. `waits` means that the shard serves nothing until a witness returns. `went_back` means that
@@ -19,17 +21,28 @@
 /* A report is repeated after this many times retry_ms. */
 enum { REPORT_REPEAT = 5 };
 
+void proof_set(struct chain_shard *s, struct shard_proof proof)
+{
+    s->proof = shard_is_insync(s) ? proof : (struct shard_proof){0};
+    bool has_witnesses = s->proof.present + s->proof.away > 0;
+    s->has_gone_back = s->proof.went_back || (s->has_gone_back && has_witnesses);
+    s->wants_writes = false;
+}
+
 /* ---- which copy wins ---- */
 
-/* True if their copy shall replace ours. The higher version wins. At equal versions, any usable
- * copy beats a damaged one, and a clean copy beats a suspect. */
+/* True if their copy shall replace ours. The higher version wins, unless ours is usable and was
+ * relied on: what they have beyond it was never acknowledged, and may be torn (H12). At equal
+ * versions, any usable copy beats a damaged one, and a clean copy beats a suspect. */
 bool chain_copy_is_better(const struct chain_copy *theirs, const struct chain_copy *ours)
 {
     int order = version_compare(theirs->version, ours->version);
     if (!theirs->exists || theirs->damaged || version_is_zero(theirs->version))
         return false; /* zero: it was being filled */
-    if (!ours->exists || order > 0)
+    if (!ours->exists)
         return true;
+    if (order > 0)
+        return !ours->is_relied_on || ours->damaged || version_is_zero(ours->version);
     /* A damaged copy's version comes from the index. If the copy is suspect, that version may never
      * have been acknowledged. */
     if (ours->damaged)
@@ -67,6 +80,9 @@ void proof_load(struct chain *c, struct chain_chunk *k)
     struct chain_action *a = action_create(c, ACTION_ADOPT, s, k);
     struct chain_work *w = work_action(c, CHAIN_WORK_STORE_ADOPT, s, a);
     w->went_back = s->proof.went_back;
+    /* After the operator has accepted a disk that went back, its witnesses lack the complete mark,
+     * too. But they may have acknowledged writes that this disk has lost. */
+    w->is_relied_on = !s->proof.has_complete && !s->has_gone_back;
     for (unsigned i = 0, count = 0; i < s->member_count && count < COPIES_MAX; i++)
         if (s->members[i].is_witness)
             w->witnesses[count++] = s->members[i].target;
@@ -116,7 +132,7 @@ void proof_walked(struct chain *c, struct resync *job)
 
 /* ---- acknowledgements ---- */
 
-/* True if writes are waiting for the walks to end. */
+/* True if clients are waiting for the walks to end. */
 bool proof_is_urgent(const struct chain_shard *s)
 {
     return s->wants_writes && proof_asks(s);
@@ -156,6 +172,13 @@ bool proof_holds_acks(struct chain *c, struct chain_shard *s)
         report_writes(c, s);
     }
     return true;
+}
+
+/* A witness that is away may have a write whose writer has died. It must not change what a reader
+ * has seen (H12). Witnesses that are present need no such wait, because each load asks them. */
+bool proof_holds_reads(struct chain *c, struct chain_shard *s)
+{
+    return s->proof.away > 0 && proof_holds_acks(c, s);
 }
 
 void proof_tick(struct chain *c, struct chain_shard *s)

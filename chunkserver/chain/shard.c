@@ -246,8 +246,7 @@ void shard_set_view(struct chain *c, const struct chain_shard_view *view)
     members_set(c, s, view);
     s->epoch = view->epoch;
     s->source_job = 0;
-    s->proof = shard_is_insync(s) ? view->proof : (struct shard_proof){0};
-    s->wants_writes = false;
+    proof_set(s, view->proof);
     int64_t fence_ms = c->now_ms + view->fence_ms;
     if (fence_ms > s->fence_until_ms)
         s->fence_until_ms = fence_ms;

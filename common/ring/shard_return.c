@@ -5,7 +5,8 @@
  *
  * The marks of the slots (enum slot_marks) keep track of this:
  *   1. A slot that falls out of sync is marked complete. Before the chain acknowledges anything
- *      without it, the chain sends REPORT_WRITES, which clears that mark.
+ *      without it, the chain sends REPORT_WRITES, which clears that mark. The leader logs the same
+ *      report before it promises anything without that slot (H12).
  *   2. When the authority returns, proof_begin makes the complete slots witnesses, and marks the
  *      authority as early. The shard waits while it is early and a witness is away.
  *   3. shard_table_end_wait clears that mark after return_wait.

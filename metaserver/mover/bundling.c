@@ -255,7 +255,7 @@ static bool try_seal(struct metaserver *m, struct bundling *b, struct member *x,
     }
     bool is_idle = x->data_version == v.data_version;
     x->data_version = v.data_version;
-    if (v.data_version > m->unflushed.clean_index)
+    if (v.data_version > m->unflushed.in_sync_index)
         return is_idle;
     if (map_get(&m->layout_jobs->by_inode, v.inode) ||
         (!v.is_frozen && delegs_pin(m, v.inode) != 0))

@@ -192,10 +192,11 @@ struct metaserver {
             last;                  /* that this round has seen; inode 0 = no round is under way */
         uint64_t round_at_ms;      /* 0: at once, because ends are lost */
         uint64_t snapshot;         /* that this round will call flushed; 0 = none */
-        uint64_t clean_index;      /* as in session_alive_r; an earlier round has proved it */
-        uint64_t next_clean_index; /* that this round will prove; 0 = none */
+        uint64_t in_sync_index;    /* all in-sync members have flushed it, as a round has proved */
+        uint64_t next_clean_index; /* that this round will prove so; 0 = none */
+        uint64_t clean_index;      /* as in session_alive_r: no other member can undo it (H12) */
         struct map cutting;        /* inode -> its cut that is under way */
-        bool is_proposing;
+        bool is_proposing, is_ending_marks;
         struct shard_walk walk; /* runs only while shards are unavailable */
         struct map stuck;       /* snapshot -> such a shard that it needs: layout << 32 | shard */
         bool is_alone;          /* an older snapshot than `snapshot` stays unflushed */

@@ -4,6 +4,7 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/answers.c %D%/answers.h \
     %D%/auditing.c %D%/auditing.h \
     %D%/changes.c %D%/changes.h \
+    %D%/complete_marks.c %D%/complete_marks.h \
     %D%/delegs.c %D%/delegs.h \
     %D%/export_ceiling.c %D%/export_ceiling.h \
     %D%/freezing.c %D%/freezing.h \

@@ -344,6 +344,8 @@ static int adopt(struct world *w, unsigned server, const struct chain_work *work
 {
     struct stored *own = stored_of(w, server, work);
     const struct stored *best = own;
+    struct chain_copy ours = copy_of(own);
+    ours.is_relied_on = work->is_relied_on;
     for (unsigned k = 0; k < COPIES_MAX && work->witnesses[k]; k++) {
         unsigned from = work->witnesses[k] - 1;
         const struct stored *peer = stored_of(w, from, work);
@@ -352,8 +354,8 @@ static int adopt(struct world *w, unsigned server, const struct chain_work *work
             shard_table_chain(&w->servers[from].table, work->layout, work->shard).epoch !=
                 work->epoch)
             return -ERR_UNREACHABLE;
-        struct chain_copy theirs = copy_of(peer), ours = copy_of(best);
-        if (chain_copy_is_better(&theirs, &ours))
+        struct chain_copy theirs = copy_of(peer), winner = copy_of(best);
+        if (chain_copy_is_better(&theirs, &ours) && chain_copy_is_better(&theirs, &winner))
             best = peer;
     }
     if (best == own)

@@ -4,8 +4,8 @@
  * chunkserver/chain) uses a chunk, the coroutine `adopt` takes these steps:
  *
  *   1. It looks at the local copy, and asks each witness to describe its copy.
- *   2. If a witness has a better copy, that witness is the *winner*. Its copy is fetched in
- *      *pieces* of up to 1 MiB. The witness's side of this is adopt_export.
+ *   2. If a witness has a better copy (chain_copy_is_better), that witness is the *winner*. Its
+ *      copy is fetched in *pieces* of up to 1 MiB. The witness's side of this is adopt_export.
  *   3. Otherwise the local copy stays. But if this disk *went back* to an older image, it keeps
  *      only a copy that a witness *vouches* for, by having the chunk in a version that is not
  *      higher.
@@ -42,6 +42,7 @@ struct adoption {
     struct wire_shardref shard;
     uint32_t witnesses[COPIES_MAX];
     struct chain_copy own;
+    bool is_relied_on; /* for `own` */
     bool is_unvouched; /* our disk went back, and no witness has vouched for `own` yet */
     uint32_t winner;   /* 0 = our own copy is the best so far */
     struct store_copy best;
@@ -208,7 +209,9 @@ static int put_piece(void *arg)
 static int look_at_own(void *arg)
 {
     struct adoption *a = arg;
-    return describe_own_copy(a, &a->own);
+    int status = describe_own_copy(a, &a->own);
+    a->own.is_relied_on = a->is_relied_on;
+    return status;
 }
 
 /* Drops a copy that no witness vouches for: the chunk was deleted, or the witnesses have lost it.
@@ -279,7 +282,7 @@ static int compare_witness(struct co *co, struct adoption *a, uint32_t witness)
     if (status != 0)
         return status;
     struct chain_copy theirs = copy_of(&copy), best = a->winner ? copy_of(&a->best) : a->own;
-    if (chain_copy_is_better(&theirs, &best)) {
+    if (chain_copy_is_better(&theirs, &a->own) && chain_copy_is_better(&theirs, &best)) {
         a->winner = witness;
         a->best = copy;
     }
@@ -333,7 +336,7 @@ static int import_best(struct co *co, struct adoption *a)
 {
     struct chain_copy best = copy_of(&a->best);
     int status;
-    CHECK(chain_copy_is_better(&best, &a->own)); /* it may have won against another witness */
+    CHECK(chain_copy_is_better(&best, &a->own));
     do {
         status = fetch_piece(co, a);
         if (status == 0)
@@ -379,6 +382,7 @@ void adopt_start(struct disk_target *dt, const struct chain_work *item)
     a->action.done.id = item->id;
     a->action.release = adoption_free;
     a->dt = dt;
+    a->is_relied_on = item->is_relied_on;
     a->is_unvouched = item->went_back;
     a->id = item->chunk;
     a->shard = (struct wire_shardref){item->layout, item->shard, item->epoch};

@@ -453,11 +453,156 @@ static void a_zeroed_block_is_reported(void)
     report_as_torn(zero_block);
 }
 
+/* ---- H12: a write that only the head got, and whose writer has died ---- */
+
+struct orphan {
+    struct sample file; /* with the bytes from before that write */
+    unsigned head, next;
+};
+
+/* A file that is a suspect on no disk, because a read gives a suspect a new version. It avoids the
+ * leader's server, so that a cut between its replicas cuts nothing else. */
+static struct orphan file_at_rest(void)
+{
+    insist(GOOD, "config set down_out 10m");
+    struct orphan o = {0};
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i == 0 || replicas_of(o.file.inode).at[0].drive->machine == watch.leader;
+         i++) {
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        o.file = sample_create(path, MIB); /* a small file is not cloned */
+    }
+    chunkservers_stop(0, site.server_count);
+    chunkservers_start(0, site.server_count);
+    AWAIT(watch_is_whole());
+    world_sleep_us(10 * SECOND);
+    o.head = server_in_chain(&o.file, 0);
+    o.next = server_in_chain(&o.file, 1);
+    return o;
+}
+
+static void overwrite_in_vain(void *file)
+{
+    struct sample changed = sample_at(file, ((struct sample *)file)->path);
+    EXPECT(sample_try_store(&changed, 0, BLOCK_SIZE) != 0);
+}
+
+/* The next server must be out of the head's reach. */
+static void writer_dies(struct orphan *o)
+{
+    struct daemon *mount = &site.clients[0]->daemons[MOUNT];
+    struct places all = replicas_of(o->file.inode);
+    const struct place *head = &all.at[all.at[0].drive->machine != site.servers[o->head]];
+    uint8_t stored[BLOCK_SIZE];
+    world_spawn(overwrite_in_vain, &o->file);
+    world_sleep_us(SECOND);
+    (void)files_read(head->drive->machine->host, head->path, BLOCK_SIZE, stored, sizeof stored);
+    EXPECT(memcmp(stored, o->file.data, sizeof stored) != 0);
+    daemon_kill(mount);
+    daemon_start(mount);
+}
+
+/* Two replicas fail a second apart. The first one returns, and serves alone after return_wait. */
+static struct orphan head_is_late(void)
+{
+    struct orphan o = file_at_rest();
+    daemon_kill(chunkserver(o.next));
+    writer_dies(&o);
+    daemon_kill(chunkserver(o.head));
+    world_sleep_us(20 * SECOND);
+    daemon_start(chunkserver(o.next));
+    world_sleep_us(MINUTE);
+    return o;
+}
+
+/* The head stops cleanly, so it may become the authority (H11). */
+static struct orphan head_is_heir(void)
+{
+    struct orphan o = file_at_rest();
+    daemon_stop(chunkserver(0)); /* or it would relay the write */
+    net_cut(site.servers[o.head]->host, site.servers[o.next]->host);
+    writer_dies(&o);
+    daemon_stop(chunkserver(o.head));
+    daemon_start(chunkserver(0));
+    world_sleep_us(MINUTE);
+    net_repair(site.servers[o.head]->host, site.servers[o.next]->host);
+    return o;
+}
+
+/* The other replica fails, and the head is the first to return. */
+static void heir_returns(const struct orphan *o)
+{
+    daemon_kill(chunkserver(o->next));
+    world_sleep_us(20 * SECOND);
+    daemon_start(chunkserver(o->head));
+    world_sleep_us(10 * SECOND);
+}
+
+static struct sample take_snapshot(const struct orphan *o)
+{
+    char path[NAME_SIZE];
+    EXPECT(CAIRN("snapshot create cairn:/d taken") == EXIT_GOOD);
+    (void)snprintf(path, sizeof path, "d/.snap/taken%s", strchr(o->file.path, '/'));
+    return sample_at(&o->file, path);
+}
+
+/* Reads it from the disks, when all servers are back. */
+static void expect_unchanged(const struct sample *s)
+{
+    chunkservers_start(0, site.server_count);
+    AWAIT(watch_is_whole());
+    remount();
+    sample_check(s);
+}
+
+/* Nobody reads the file before the head returns, so only the leader can end its claim. Until then
+ * no mount may take the clean index for an fsync: the head may return with a torn copy. */
+static void a_late_replica_changes_no_snapshot(void)
+{
+    struct orphan o = head_is_late();
+    uint64_t index = watch.index;
+    world_sleep_us(20 * SECOND);
+    bool was_promised = watch_flushed_us(index) != NEVER;
+    struct sample kept = take_snapshot(&o);
+    AWAIT(watch_flushed_us(index) != NEVER);
+    expect_unchanged(&kept);
+    EXPECT(!was_promised);
+}
+
+static void a_late_replica_changes_no_read_file(void)
+{
+    struct orphan o = head_is_late();
+    sample_check(&o.file);
+    expect_unchanged(&o.file);
+}
+
+static void an_heir_changes_no_snapshot(void)
+{
+    struct orphan o = head_is_heir();
+    struct sample kept = take_snapshot(&o);
+    sample_check(&kept);
+    heir_returns(&o);
+    expect_unchanged(&kept);
+}
+
+static void an_heir_changes_no_clone(void)
+{
+    struct orphan o = head_is_heir();
+    struct sample clone = sample_clone(&o.file, "d/clone");
+    sample_check(&clone);
+    heir_returns(&o);
+    expect_unchanged(&clone);
+}
+
 const struct drill authority_drills[] = {
     {"full_restarts_of_two_replicas", full_restarts, {.servers = 4, .drives = 1, .replicas = 2}},
     {"full_restarts_of_three_replicas", full_restarts, {.servers = 5, .drives = 1, .replicas = 3}},
     DRILL(a_repeated_write_blames_no_disk, 3, 1, 2),
     DRILL(rot_that_passes_for_torn_is_reported, 3, 1, 2),
     DRILL(a_zeroed_block_is_reported, 3, 1, 2),
+    DRILL(a_late_replica_changes_no_snapshot, 3, 1, 2, .clients = 1),
+    DRILL(a_late_replica_changes_no_read_file, 3, 1, 2, .clients = 1),
+    DRILL(an_heir_changes_no_snapshot, 3, 1, 2, .clients = 1),
+    DRILL(an_heir_changes_no_clone, 3, 1, 2, .clients = 1),
     {NULL, NULL, {0}},
 };

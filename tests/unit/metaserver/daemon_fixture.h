@@ -120,9 +120,9 @@ void daemon_private_end(void);
 int daemon_checkpoint_setup(void);
 
 extern CU_TestInfo daemon_job_tests[], daemon_client_tests[], daemon_lock_tests[],
-    daemon_move_tests[], daemon_target_tests[], daemon_expiry_tests[], daemon_space_tests[],
-    daemon_fault_tests[], daemon_state_tests[], daemon_damage_tests[], daemon_trash_tests[],
-    daemon_quota_tests[], daemon_private_tests[], daemon_dir_deleg_tests[],
+    daemon_move_tests[], daemon_tail_tests[], daemon_target_tests[], daemon_expiry_tests[],
+    daemon_space_tests[], daemon_fault_tests[], daemon_state_tests[], daemon_damage_tests[],
+    daemon_trash_tests[], daemon_quota_tests[], daemon_private_tests[], daemon_dir_deleg_tests[],
     daemon_checkpoint_tests[], daemon_walk_tests[];
 
 #endif

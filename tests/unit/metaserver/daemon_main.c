@@ -17,6 +17,7 @@ int main(int argc, char **argv)
         {"metaserver/space", daemons_setup, daemons_teardown, NULL, NULL, daemon_space_tests},
         {"metaserver/trash", daemons_setup, daemons_teardown, NULL, NULL, daemon_trash_tests},
         {"metaserver/quotas", daemons_setup, daemons_teardown, NULL, NULL, daemon_quota_tests},
+        {"metaserver/tails", daemons_setup, daemons_teardown, NULL, NULL, daemon_tail_tests},
         CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

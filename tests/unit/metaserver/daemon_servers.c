@@ -66,6 +66,7 @@ void beat(struct server *s)
                        .chunk_bytes = slots * SLOT_BYTES * scale,
                        .lost_chunks = has_losses,
                        .resync_bytes = s->sent},
+           .index_seen = s->clean_index, .clean_index = s->clean_index,
            .stray_worth = has_losses ? STRAYS_NEEDED : STRAYS_SPARE,
            .table_version = s == behind ? 1 : table.version);
     struct answer *answer = ask_as_chunkserver(MSG_heartbeat, &body);
@@ -73,6 +74,7 @@ void beat(struct server *s)
         return; /* a new leader */
     CU_ASSERT_EQUAL_FATAL(DECODE(heartbeat_r, answer, &r), 0);
     s->background_rate = r.background_rate;
+    s->index = r.index;
     s->hurry = r.hurry != 0;
     if (r.lease_ms == 0) /* it was silent for too long */
         enroll(s);

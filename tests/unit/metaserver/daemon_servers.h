@@ -19,6 +19,8 @@ struct server {
     struct uuid uuid;
     uint32_t id;
     uint64_t incarnation, sent, background_rate;
+    uint64_t index;       /* of the log, in the last reply to a heartbeat */
+    uint64_t clean_index; /* for its heartbeats; at most `index` */
     bool hurry;
 };
 extern struct server servers[TARGETS];

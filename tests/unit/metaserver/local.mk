@@ -38,6 +38,7 @@ EXTRA_PROGRAMS += %D%/test-metaserver.img
     %D%/test_daemon_dir_delegs.c \
     %D%/test_daemon_quotas.c \
     %D%/test_daemon_space.c \
+    %D%/test_daemon_tails.c \
     %D%/test_daemon_targets.c \
     %D%/test_daemon_trash.c
 %C%_test_metaserver_img_LDADD = $(TEST_LIBS) common/ring/libring.a $(NET_LIBS)

@@ -9,7 +9,7 @@ struct test_target {
     struct uuid uuid;
     uint32_t id;
     uint64_t gib, used; /* of a large disk; 0 = a small one */
-    uint64_t incarnation, batch_done, clean_index, write_bytes;
+    uint64_t incarnation, batch_done, write_bytes;
     uint64_t index_seen, index_told; /* for its next heartbeat; from the last reply */
     const char *device;              /* NULL = it tells no place */
 };
@@ -50,8 +50,8 @@ static int beat(struct test_target *t, uint64_t incarnation, bool is_deleting,
                        .chunk_bytes = 20,
                        .write_bytes = t->write_bytes,
                        .stray_bytes = 10},
-           .clean_index = t->clean_index, .index_seen = t->index_seen,
-           .deleted_batch = t->batch_done, .directory = slice_str(t->device ? "/mnt/d1/cairn" : ""),
+           .index_seen = t->index_seen, .deleted_batch = t->batch_done,
+           .directory = slice_str(t->device ? "/mnt/d1/cairn" : ""),
            .device = slice_str(t->device ? t->device : ""));
     struct answer *answer = ask_as_chunkserver(MSG_heartbeat, &body);
     if (answer->status != 0)
@@ -102,18 +102,6 @@ static void leases(void)
     CU_ASSERT_EQUAL_FATAL(DECODE(meta_statfs_r, answer, &space), 0);
     CU_ASSERT_EQUAL(space.bytes_total, 930); /* other programs use 70 of each disk */
     CU_ASSERT_EQUAL(space.bytes_free, 900);
-}
-
-/* D33: mounts hear how far the slowest disk has flushed. That stays when the shards go down. */
-static void clean_index_is_the_least(void)
-{
-    CU_ASSERT_EQUAL(enroll(&b, "b", b.incarnation), 0);
-    a.clean_index = a.index_seen = 3, b.clean_index = b.index_seen = 2;
-    beat_for(2500, true, true);
-    a.clean_index = a.index_seen = b.clean_index = b.index_seen = 0;
-    pause_ms(LEASE_MS + 5000);
-    session_begin(&user);
-    CU_ASSERT(session_alive(&user, false, NULL, 0, NULL) == 0 && user.clean_index == 2);
 }
 
 /* It shows no room before it has heard the disks, and does not wait long for a dead one. */
@@ -633,6 +621,5 @@ CU_TestInfo daemon_target_tests[] = {
     {"reverted_process_restarts", reverted_process_restarts},
     {"new_leader_puts_off_statfs", new_leader_puts_off_statfs},
     {"place_outlives_leader", place_outlives_leader},
-    {"clean_index_is_the_least", clean_index_is_the_least},
     {"full_disk", full_disk},
     CU_TEST_INFO_NULL};
