@@ -324,11 +324,9 @@ void proof_load(struct chain *c, struct chain_chunk *k);
 /* Call it before an acknowledgement. True: a slot outside the in-sync set is still marked complete,
  * so the acknowledgement must wait for the next epoch. Asks the leader to clear the mark. */
 bool proof_holds_acks(struct chain *c, struct chain_shard *s);
-/* The same before a read. True only if the authority serves without a complete witness. */
-bool proof_holds_reads(struct chain *c, struct chain_shard *s);
 /* Whether a client's sync must give the chunk a new version. */
 bool proof_versions_sync(const struct chain_chunk *k);
-/* True if clients wait until the witnesses have been compared. */
+/* True if client writes wait until the witnesses have been compared. */
 bool proof_is_urgent(const struct chain_shard *s);
 /* One chunk of a walk with a witness; NULL = that side has none. True: it must be loaded. */
 bool proof_look(struct chain *c, const struct resync *job, const struct chain_inventory *own,

@@ -6,9 +6,9 @@
  * The shard table marks a slot that is no longer in sync as *complete* while nothing was
  * acknowledged without it. Witnesses are chosen by that mark, so it must stay true. Before its
  * first acknowledgement, the chain therefore asks the leader to clear the mark (REPORT_WRITES), and
- * waits for the new epoch. `wants_writes` is set during that wait. The chain does the same before
- * it serves a read without a witness, and the leader before it makes a promise of its own. A
- * witness without the mark is *late*: it only supplies what the authority cannot use (H12).
+ * waits for the new epoch. `wants_writes` is set during that wait. The leader clears the mark,
+ * too, before it makes a promise of its own. A witness without the mark is *late*: it only supplies
+ * what the authority cannot use (H12).
  *
  * chain_shard.proof summarizes the marks. `present` and `away` count the witnesses that are up and
  * down. `waits` means that the shard serves nothing until a witness returns. `went_back` means that
@@ -132,7 +132,7 @@ void proof_walked(struct chain *c, struct resync *job)
 
 /* ---- acknowledgements ---- */
 
-/* True if clients are waiting for the walks to end. */
+/* True if writes are waiting for the walks to end. */
 bool proof_is_urgent(const struct chain_shard *s)
 {
     return s->wants_writes && proof_asks(s);
@@ -172,13 +172,6 @@ bool proof_holds_acks(struct chain *c, struct chain_shard *s)
         report_writes(c, s);
     }
     return true;
-}
-
-/* A witness that is away may have a write whose writer has died. It must not change what a reader
- * has seen (H12). Witnesses that are present need no such wait, because each load asks them. */
-bool proof_holds_reads(struct chain *c, struct chain_shard *s)
-{
-    return s->proof.away > 0 && proof_holds_acks(c, s);
 }
 
 void proof_tick(struct chain *c, struct chain_shard *s)

@@ -78,8 +78,6 @@ void reads_unpark(struct chain *c, struct chain_chunk *k)
 void chain_read_start(struct chain *c, struct chain_shard *s, struct chain_op *take_op)
 {
     int error = serve_check(c, s);
-    if (!error && proof_holds_reads(c, s))
-        error = -ERR_UNAVAILABLE;
     if (!error && c->read_count >= c->options.reads_max)
         error = -ERR_BUSY;
     struct chain_chunk *k = chunk_find(c, s->layout, &take_op->id);

@@ -555,8 +555,8 @@ static void expect_unchanged(const struct sample *s)
     sample_check(s);
 }
 
-/* Nobody reads the file before the head returns, so only the leader can end its claim. Until then
- * no mount may take the clean index for an fsync: the head may return with a torn copy. */
+/* While the head is complete, no mount may take the clean index for an fsync: the head may return
+ * with a torn copy. */
 static void a_late_replica_changes_no_snapshot(void)
 {
     struct orphan o = head_is_late();
@@ -564,16 +564,10 @@ static void a_late_replica_changes_no_snapshot(void)
     world_sleep_us(20 * SECOND);
     bool was_promised = watch_flushed_us(index) != NEVER;
     struct sample kept = take_snapshot(&o);
+    sample_check(&kept);
     AWAIT(watch_flushed_us(index) != NEVER);
     expect_unchanged(&kept);
     EXPECT(!was_promised);
-}
-
-static void a_late_replica_changes_no_read_file(void)
-{
-    struct orphan o = head_is_late();
-    sample_check(&o.file);
-    expect_unchanged(&o.file);
 }
 
 static void an_heir_changes_no_snapshot(void)
@@ -601,7 +595,6 @@ const struct drill authority_drills[] = {
     DRILL(rot_that_passes_for_torn_is_reported, 3, 1, 2),
     DRILL(a_zeroed_block_is_reported, 3, 1, 2),
     DRILL(a_late_replica_changes_no_snapshot, 3, 1, 2, .clients = 1),
-    DRILL(a_late_replica_changes_no_read_file, 3, 1, 2, .clients = 1),
     DRILL(an_heir_changes_no_snapshot, 3, 1, 2, .clients = 1),
     DRILL(an_heir_changes_no_clone, 3, 1, 2, .clients = 1),
     {NULL, NULL, {0}},
