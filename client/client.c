@@ -7,10 +7,9 @@
  *
  * Close. client_close takes these steps, and reports the first error:
  *   1. Flush each dirty file, and wait for the write-behind queue. The limit is one deadline.
- *   2. A mount then syncs all that it has written, for LAST_SYNC_MS at most.
- *   3. Say *goodbye*: close the session, and wait GOODBYE_MS at most for the reply.
- *   4. Destroy the client.
- * One timer limits each step in turn. If step 1 times out, steps 2 and 3 are skipped. */
+ *   2. Say *goodbye*: close the session, and wait GOODBYE_MS at most for the reply.
+ *   3. Destroy the client.
+ * One timer limits each step in turn. If step 1 times out, step 2 is skipped. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,7 +41,6 @@
 enum {
     WHY_SIZE = 2048,
     GOODBYE_MS = 2000,
-    LAST_SYNC_MS = 10000, /* by then each running chunkserver has flushed by itself */
 };
 
 #define WRITE_BUFFER_BYTES ((uint64_t)256 << 20)
@@ -265,8 +263,7 @@ struct client_end {
     struct client *c;
     unsigned waiting; /* callbacks of on_last_flush that are still to come */
     int status;
-    bool is_syncing;   /* step 2 has begun */
-    bool said_goodbye; /* step 3 has begun, or is skipped */
+    bool said_goodbye; /* step 2 has begun, or is skipped */
     struct loop_timer timer;
     client_done_fn *done;
     void *arg;
@@ -287,7 +284,7 @@ static void forget_lock_deleg(struct client_file *f, void *arg)
     lock_deleg_forget(f);
 }
 
-/* Step 4. Cancels all operations that still run, and then frees what they have used. */
+/* Step 3. Cancels all operations that still run, and then frees what they have used. */
 static void destroy(struct client *c)
 {
     c->closing = true;
@@ -334,7 +331,7 @@ static void on_goodbye(void *arg, int status, uint16_t code, struct slice body, 
 {
     (void)status, (void)code, (void)body, (void)detail;
     struct client_end *closing = arg;
-    /* Step 4 must not run inside this callback, so the timer starts it. If the timer has fired
+    /* Step 3 must not run inside this callback, so the timer starts it. If the timer has fired
      * first, this is the cancellation from destroy, and nothing is left to do. */
     if (closing->c->magic == CLIENT_MAGIC && !closing->c->closing)
         loop_timer_start_ms(&closing->timer, 0);
@@ -356,7 +353,7 @@ static bool may_close_session(struct client *c)
     return c->session.state == SESSION_UP && !is_any_dirty;
 }
 
-/* Step 3. A loss that no program has been told of becomes the result of the close. */
+/* Step 2. A loss that no program has been told of becomes the result of the close. */
 static void say_goodbye(struct client_end *closing)
 {
     struct client *c = closing->c;
@@ -377,15 +374,10 @@ static void say_goodbye(struct client_end *closing)
     bytes_release(&body);
 }
 
-/* After step 2, the timer leads to step 3. After step 1 or 3, it leads to step 4. */
+/* After step 1 or 2, the timer leads to step 3. */
 static void on_end_timer(void *arg)
 {
     struct client_end *closing = arg;
-    if (closing->is_syncing && !closing->said_goodbye) {
-        closing->status = closing->status != 0 ? closing->status : -ERR_TIMEOUT;
-        say_goodbye(closing);
-        return;
-    }
     if (!closing->said_goodbye) {
         closing->status = -ERR_TIMEOUT; /* of the flushes */
         closing->said_goodbye = true;
@@ -393,26 +385,14 @@ static void on_end_timer(void *arg)
     end(closing);
 }
 
-/* A flush or the queue of step 1 has ended, or the sync of step 2. The last one starts the next
- * step. */
+/* A flush or the queue of step 1 has ended. The last one starts the next step. */
 static void on_last_flush(void *arg, int status)
 {
     struct client_end *closing = arg;
     if (closing->status == 0)
         closing->status = status;
-    if (--closing->waiting > 0 || closing->said_goodbye)
-        return;
-    struct client *c = closing->c;
-    if (closing->is_syncing || !client_is_mount(c) || c->session.over) {
+    if (--closing->waiting == 0 && !closing->said_goodbye)
         say_goodbye(closing);
-        return;
-    }
-    /* Step 2. An unmount must leave all writes on the disks, and not every kind of unmount has
-     * waited for a sync (D61). */
-    closing->is_syncing = true;
-    closing->waiting++;
-    loop_timer_start_ms(&closing->timer, LAST_SYNC_MS);
-    client_sync_all(c, on_last_flush, closing);
 }
 
 static void flush_last(struct client_file *f, void *arg)
@@ -462,6 +442,12 @@ uint64_t client_session(const struct client *c)
 uint8_t client_copies(const struct client *c)
 {
     return c->copies;
+}
+
+void client_on_writers(struct client *c, client_writers_fn *ask, void *arg)
+{
+    c->ask_writers = ask;
+    c->ask_writers_arg = arg;
 }
 
 void client_on_inval(struct client *c, client_inval_fn *inval, void *arg)

@@ -49,7 +49,6 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/flush.c \
     %D%/file/flush.h \
     %D%/file/gate.c \
-    %D%/file/growth.c \
     %D%/file/map_load.c %D%/file/map_load.h \
     %D%/file/page_cache.c \
     %D%/file/pause_driver.c %D%/file/pause_driver.h \
@@ -58,16 +57,15 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/reserve.c \
     %D%/file/resize.c \
     %D%/file/resize.h \
-    %D%/file/rewrite.c \
+    %D%/file/resend.c %D%/file/resend.h \
     %D%/file/clone.c \
     %D%/file/cow.c \
     %D%/file/seek.c \
     %D%/file/sync/flush_sync.c \
     %D%/file/sync/mark.c \
-    %D%/file/sync/sync_all.c \
     %D%/file/sync/unflushed.c \
-    %D%/file/sync/unsynced.c \
     %D%/file/write.c \
+    %D%/file/write_room.c \
     %D%/file/write_buf.c \
     %D%/file/write_send.c \
     %D%/ops/lock.c \
@@ -94,6 +92,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/pure/chunk_map.c %D%/pure/chunk_map.h \
     %D%/pure/chunk_state.c %D%/pure/chunk_state.h \
     %D%/pure/deleg.c %D%/pure/deleg.h \
+    %D%/pure/resend_base.c %D%/pure/resend_base.h \
     %D%/pure/op.c %D%/pure/op.h \
     %D%/pure/open_order.c %D%/pure/open_order.h \
     %D%/pure/participant.c %D%/pure/participant.h

@@ -9,6 +9,7 @@
  * session, the loss bits, the files, their handles, and their lock owners. It then resumes each
  * file, and records the loss of each queued change. */
 #include "client/core/loss_bits.h"
+#include "client/core/previous_release.h"
 #include "client/core/queue.h"
 #include "client/file/credit.h"
 #include "client/file/data.h"
@@ -33,7 +34,7 @@ static void settle_file(struct client_file *f, void *arg)
     if (f->data)
         reserve_hurry(f->data);
     if (f->dirty && f->data && !f->data->gate_closed && list_empty(&f->data->flushes))
-        flush_start(f->data, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
+        flush_start(f->data, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
 }
 
 static bool has_calls(const struct client *c, enum meta_call_kind kind)
@@ -155,12 +156,12 @@ struct restoring {
     uint64_t changes_lost;
 };
 
-/* Rebuilds a file with its errors and its unsynced chunks. Leaves a reference to the file, which
+/* Rebuilds a file with its errors. Leaves a reference to the file, which
  * resume_file drops. */
 static void restore_inode(void *arg, const struct ledger_record *record)
 {
     const struct restoring *r = arg;
-    const struct kept_chunk *chunks = (const void *)record->tail.data;
+    const struct previous_release_chunk *chunks = (const void *)record->tail.data;
     struct client_file *f = file_get(r->c, record->key);
     struct kept_inode kept;
     ledger_head(record, &kept, sizeof kept);
@@ -176,16 +177,9 @@ static void restore_inode(void *arg, const struct ledger_record *record)
     f->error_count = kept.error_count;
     if (kept.unreported != 0)
         client_inode_keep_error(r->c, f->inode, kept.unreported);
-    for (size_t i = 0; i < record->tail.size / sizeof *chunks; i++) {
-        struct chunk_state *state = chunk_state_get(file_data_get(f)->chunks, chunks[i].index);
-        chunk_state_unsynced(state, (uint8_t)chunks[i].layout, chunks[i].epoch);
-        state->is_forgotten = chunks[i].is_forgotten;
-    }
-    if (f->owner->writes) {
-        f->owner->writes->forgot_sum = kept.forgot_sum;
-        f->owner->writes->generation = kept.generation;
-        f->owner->writes->was_unflushed = kept.was_unflushed != 0;
-    }
+    for (size_t i = 0; i < record->tail.size / sizeof *chunks; i++)
+        if (chunks[i].is_forgotten)
+            file_lost(r->c, f->inode, -ERR_FORGOTTEN);
 }
 
 static void restore_handle(void *arg, const struct ledger_record *record)
@@ -197,8 +191,6 @@ static void restore_handle(void *arg, const struct ledger_record *record)
     CHECK(f != NULL);
     struct client_handle *h = file_handle_create(
         f, &(struct client_caller){.uid = kept.uid, .gid = kept.gid}, (uint32_t)kept.flags);
-    if (h->flags & OPEN_WRITE)
-        f->is_rewritten = true; /* the ledger does not say, and a needless sync does no harm */
     h->number = record->key;
     h->errors_told = kept.errors_told;
     (void)map_put(&r->handles, h->number, h);
@@ -229,7 +221,7 @@ static void resume_file(void *arg, const struct ledger_record *record)
      * each call that has locked a page. */
     struct kept_deleg deleg = {.mode = DELEG_MODE_WRITE, .was_lost = true};
     struct kept_inode kept;
-    bool is_unsynced = record->tail.size > 0 || loss_bits_is_maybe_lost(c, f->inode);
+    bool is_unsynced = record->tail.size > 0;
     ledger_head(record, &kept, sizeof kept);
     if (r->has_session)
         (void)ledger_get(c->ledger, KEPT_DELEG, f->inode, &deleg, sizeof deleg);

@@ -96,6 +96,7 @@ void mount_stop(struct mount *m)
     loop_watch_release(&m->watch);
     namer_stop(m->namer);
     client_on_attr_recall(m->client, (struct client_attr_hooks){0});
+    lock_filter_stop(m->lock_filter);
     m->on_end(m->arg);
 }
 

@@ -110,7 +110,7 @@ void client_create(struct loop *loop, const struct client_options *options, clie
                    void *arg);
 
 /* Flushes all dirty files, sends all queued changes, closes the session, and frees the client with
- * its open handles. Takes at most deadline_ms, and for a mount 10 s more for client_sync_all.
+ * its open handles. Takes at most deadline_ms.
  * `done` runs after the client is freed. Its status is the first error that has not been reported
  * yet. */
 void client_close(struct client *c, client_done_fn *done, void *arg);
@@ -308,13 +308,18 @@ void client_usage(struct client *c, const struct client_caller *who, uint64_t in
 
 /* Waits until all metadata changes acknowledged so far are durable or lost. */
 void client_sync(struct client *c, client_done_fn *done, void *arg);
-/* Like client_sync, but also writes and commits the data of closed files, so that the process may
+/* Like client_sync, but also makes the data of closed files durable, so that the process may
  * exit. `with_open` includes open files. The status is the first error. */
 void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg);
-/* syncfs(2). Like client_write_out with open files, and then fsyncs each file that this client has
- * written and that may not be on the disks yet. The status is the first error. A loss is also kept
- * for client_take_directory_loss of the root. */
+/* syncfs(2): client_write_out with open files. A loss is also kept for client_take_directory_loss
+ * of the root. */
 void client_sync_all(struct client *c, client_done_fn *done, void *arg);
+/* The session has ended with locks, and the file of this handle has unsaved writes. They wait until
+ * client_judge_writers has said whether a process that wrote them has lost one of the locks (L39),
+ * and are dropped if so. Answer each question once, and not from inside it. */
+typedef void client_writers_fn(void *arg, const struct client_handle *h);
+void client_on_writers(struct client *c, client_writers_fn *ask, void *arg);
+void client_judge_writers(struct client *c, uint64_t inode, bool has_lost_lock);
 /* True if an acknowledged change was lost since the caller last asked. Updates `*told`. */
 bool client_has_lost(struct client *c, uint64_t *told);
 /* The initial `*told` for client_has_lost. With it, a new caller also learns of each loss that has

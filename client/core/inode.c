@@ -1,5 +1,5 @@
 /* The table of inodes: their life, their unreported errors, and their invariants. An inode exists
- * while it has a *part*: a file in use, a delegation, unsynced writes, or an error.
+ * while it has a *part*: a file in use, a delegation, or an error.
  *
  * An error stays until an fsync takes it. When INODES_ERRORS_MAX inodes have one, further errors
  * become *loss bits*, which need little memory and are reported as -ERR_IO. keep_inode copies an
@@ -16,7 +16,6 @@ void client_inodes_init(struct client *c)
 {
     map_init(&c->inodes.table, prng_next(&c->prng));
     list_init(&c->inodes.files);
-    list_init(&c->inodes.aging);
     list_init(&c->inodes.tails);
     loss_bits_init(c);
 }
@@ -51,7 +50,7 @@ struct client_inode *client_inode_get(struct client *c, uint64_t number)
 
 static bool has_part(const struct client_inode *inode)
 {
-    return inode->file || inode->deleg || inode->writes || inode->error != 0;
+    return inode->file || inode->deleg || inode->error != 0;
 }
 
 void client_inode_tidy(struct client *c, struct client_inode *inode)
@@ -110,16 +109,10 @@ int client_inodes_any_error(const struct client *c)
 
 /* ---- invariants ---- */
 
-static bool is_aging(const struct client_inode *inode)
-{
-    return inode->writes && !list_empty(&inode->writes->node);
-}
-
 static void check_inode(const struct client_inode *inode)
 {
     const struct client_file *f = inode->file;
     const struct chunk_map *map = &inode->map;
-    bool has_data = f && f->data;
     CHECK(has_part(inode));
     if (f) {
         CHECK_OBJ(f, CLIENT_FILE_MAGIC);
@@ -132,13 +125,6 @@ static void check_inode(const struct client_inode *inode)
     CHECK(map->state != CHUNK_MAP_PARKED || inode->deleg);
     CHECK(!inode->tail || inode->deleg);
     CHECK(map->state != CHUNK_MAP_UNKNOWN || !map->slots);
-    CHECK(!has_data || inode->writes);
-    if (inode->writes) {
-        CHECK(inode->writes->owner == inode);
-        CHECK(is_aging(inode) == !has_data);
-        CHECK(has_data || inode->writes->chunks.count > 0);
-        chunk_states_assert(&inode->writes->chunks, !has_data);
-    }
 }
 
 static size_t length_of(const struct list *list)
@@ -152,19 +138,17 @@ static size_t length_of(const struct list *list)
 void client_inodes_assert(const struct client *c)
 {
     const struct client_inodes *all = &c->inodes;
-    size_t files = 0, delegs = 0, aging = 0, errors = 0;
+    size_t files = 0, delegs = 0, errors = 0;
     MAP_EACH(e, &all->table) {
         const struct client_inode *inode = e->value;
         CHECK(inode->number == e->key);
         check_inode(inode);
         files += inode->file != NULL;
         delegs += inode->deleg != NULL;
-        aging += is_aging(inode);
         errors += inode->error != 0;
     }
     CHECK(files == all->file_count && files == length_of(&all->files));
     CHECK(delegs == all->deleg_count);
-    CHECK(aging == all->aging_count && aging == length_of(&all->aging));
     CHECK(errors == all->error_count);
     CHECK(errors <= INODES_ERRORS_MAX);
 }

@@ -6,39 +6,22 @@
 
 #include "client/core/state.h"
 #include "client/pure/chunk_map.h"
-#include "client/pure/chunk_state.h"
 
 /* Further ones become loss bits (core/loss_bits.h). */
-enum { INODES_ERRORS_MAX = 65536, INODES_AGING_MAX = 65536 };
-
-/* The chunks that this client has changed. They *age* while the file has no struct file_data: the
- * client forgets them when their servers have flushed them. */
-struct inode_writes {
-    struct client_inode *owner;
-    struct chunk_states chunks;
-    struct list node; /* in inodes.aging, while they age */
-    uint64_t round;   /* of unsynced.c, in which they began to age */
-    /* Of the last chunk map, which may be gone. */
-    uint64_t forgot_sum;
-    uint32_t generation;
-    bool was_unflushed;
-};
+enum { INODES_ERRORS_MAX = 65536 };
 
 /* The invariants hold between two events of the loop, and client_inodes_assert checks them:
- *   - An inode has a file, a delegation, writes or an error. Else it is freed.
+ *   - An inode has a file, a delegation or an error. Else it is freed.
  *   - The file has a reference, points back to the inode, and is in inodes.files.
  *   - A loaded map needs the file. A file with a handle or dirty data needs a loaded map.
  *   - A parked map and a tail need the delegation: without it, another mount may change the file.
  *   - An unknown map has no slots.
- *   - A file with a struct file_data has `writes`. All other `writes` age. They have at least one
- *     chunk, and each chunk only waits for a sync.
  *   - The counts of struct client_inodes are exact. */
 struct client_inode {
     uint64_t number;
-    struct client_file *file;    /* file/file.c; NULL while the file is not in use */
-    struct file_deleg *deleg;    /* file/deleg_driver.c; or NULL */
-    struct inode_writes *writes; /* file/sync/unsynced.c; or NULL */
-    struct tail *tail;           /* core/tail.c; or NULL */
+    struct client_file *file; /* file/file.c; NULL while the file is not in use */
+    struct file_deleg *deleg; /* file/deleg_driver.c; or NULL */
+    struct tail *tail;        /* core/tail.c; or NULL */
     struct chunk_map map;
     uint64_t writable_epoch; /* see file_note_writable */
     uint64_t directory;      /* where this client has created the file, or moved it; or 0 */

@@ -95,16 +95,6 @@ void kept_key(const struct ledger *ledger, struct client_cluster *cluster)
         cluster->key_file[0] = 0;
 }
 
-static void list_unsynced(const struct chunk_states *chunks, struct bytes *out)
-{
-    CHUNK_STATES_EACH(state, chunks) {
-        struct kept_chunk kept = {state->unsynced_epoch, state->index, state->unsynced_layout,
-                                  state->is_forgotten};
-        if (state->unsynced)
-            bytes_append(out, &kept, sizeof kept);
-    }
-}
-
 void keep_inode(const struct client *c, uint64_t number)
 {
     const struct client_inode *inode = c->ledger ? client_inode_find(c, number) : NULL;
@@ -114,7 +104,6 @@ void keep_inode(const struct client *c, uint64_t number)
     }
     const struct client_file *f = inode->file;
     struct kept_inode kept = {0};
-    struct bytes chunks = {0};
     if (f)
         kept =
             (struct kept_inode){.error_count = f->error_count,
@@ -129,14 +118,7 @@ void keep_inode(const struct client *c, uint64_t number)
     kept.directory = inode->directory;
     kept.unreported = inode->error;
     kept.may_have_pages = f || inode->deleg;
-    if (inode->writes) {
-        kept.forgot_sum = inode->writes->forgot_sum;
-        kept.was_unflushed = inode->writes->was_unflushed;
-        kept.generation = inode->writes->generation;
-        list_unsynced(&inode->writes->chunks, &chunks);
-    }
-    ledger_put(c->ledger, KEPT_INODE, number, slice_of(&kept, sizeof kept), bytes_slice(&chunks));
-    bytes_release(&chunks);
+    LEDGER_PUT(c->ledger, KEPT_INODE, number, &kept);
 }
 
 void keep_handle(const struct client_handle *h)

@@ -21,7 +21,7 @@ struct kept_session {
     uint64_t promotion;
 };
 
-/* Key: the inode. Tail: struct kept_chunk for each unsynced chunk. */
+/* Key: the inode. Tail: see previous_release.h. */
 struct kept_inode {
     uint64_t error_count;
     int32_t error, unreported;
@@ -30,21 +30,13 @@ struct kept_inode {
     uint8_t may_have_pages, is_dirty, is_promised;
     uint64_t snapshot_version; /* for file_is_superseded; 0 outside snapshots */
     uint64_t directory;
-    uint64_t forgot_sum; /* this and the rest: of its inode_writes */
-    uint32_t generation, was_unflushed;
-};
-
-struct kept_chunk {
-    uint64_t epoch;
-    uint32_t index;
-    uint16_t layout, is_forgotten;
+    uint64_t unused[2];
 };
 
 /* Key: the inode / 64. */
 struct kept_loss_bits {
-    uint64_t lost, maybe_lost; /* a bit for each inode */
-    uint64_t tables;           /* of the writes that may be lost: a bit for each layout */
-    uint64_t forgot_sum;       /* of these tables, at the first maybe-lost mark in each */
+    uint64_t lost; /* a bit for each inode */
+    uint64_t unused[3];
 };
 
 /* Key: the number of client_handle_keep. */
@@ -81,8 +73,8 @@ struct kept_deleg {
 };
 
 static_assert(sizeof(struct kept_session) == 112 && sizeof(struct kept_inode) == 64 &&
-                  sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
-                  sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
+                  sizeof(struct kept_handle) == 32 && sizeof(struct kept_locker) == 32 &&
+                  sizeof(struct kept_handover) == 2088,
               "only append, and leave no padding: see SUCCESSION_FORMAT");
 
 void keep_session(const struct client *c);

@@ -12,6 +12,7 @@
 #include "common/base/bytes.h"
 
 struct meta_call;
+struct queued;
 /* reply is NULL when none was received. The call may be freed in here. */
 typedef void meta_call_fn(struct meta_call *call, int status, struct rpc_reply *reply);
 
@@ -31,6 +32,10 @@ struct meta_call {
     bool started;
     bool ends_with_session; /* the caller sets it; a commit or a batch always does */
     bool is_by_handle;      /* the caller sets it: a user may have chosen the inode's number */
+    /* The caller sets it: a place in the queue that cannot be filled before this call has ended.
+     * The call waits only for the entries before it, so its reply may lack later changes. Or NULL.
+     */
+    const struct queued *passed_place;
     uint64_t began_us;
     /* The call waits until this many queued changes have a reply. UINT64_MAX = some of them are
      * lost, and the call fails. */

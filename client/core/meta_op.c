@@ -83,7 +83,7 @@ static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
     struct meta_op *op = CONTAINER_OF(call, struct meta_op, call);
     struct client *c = op->c;
     bool is_refused = reply && reply->is_remote && reply->status != 0;
-    bool is_leased = reply && reply->is_leased && op->c->session.leased != 0;
+    bool is_leased = reply && reply->is_leased && op->c->session.leased != 0 && !call->passed_place;
     op->leased_at = is_leased ? op->asked_at : 0;
     answer_dir(op, op->parent, op->name, call->kind == META_CHANGE && !is_refused);
     answer_dir(op, op->new_parent, op->new_name, call->kind == META_CHANGE && !is_refused);

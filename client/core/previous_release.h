@@ -1,5 +1,5 @@
-/* What a client needs only beside servers of release 0.9.0. The release after this one deletes this
- * file, and its uses. */
+/* What a client needs only beside programs of the previous release. The release after this one
+ * deletes this file, and its uses. */
 #ifndef CAIRN_CLIENT_CORE_PREVIOUS_RELEASE_H
 #define CAIRN_CLIENT_CORE_PREVIOUS_RELEASE_H
 
@@ -12,5 +12,13 @@ static inline bool previous_release_means_unavailable(uint16_t code, int status)
 {
     return code == MSG_meta_statfs && status == -ERR_IO;
 }
+
+/* In the ledger of such a mount, the tail of a KEPT_INODE record has one of these for each chunk
+ * that it has written and not synced. The bytes are gone, so a successor can only sync them. */
+struct previous_release_chunk {
+    uint64_t epoch;
+    uint32_t index;
+    uint16_t layout, is_forgotten;
+};
 
 #endif

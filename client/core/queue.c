@@ -51,6 +51,7 @@ struct queued {
     uint64_t moment;       /* the attribute cache's count of changes when this was appended */
     struct queued **owner; /* the owner's pointer to this place; cleared when it is none any more */
     uint64_t since_ms;     /* when the place was reserved */
+    uint64_t position;     /* queue.added before it was appended */
     struct queued *dependent;      /* the later change that needs this place; or NULL */
     queue_take_back_fn *take_back; /* for that change */
     /* Of a change. */
@@ -198,6 +199,7 @@ static void on_batch_reply(struct meta_op *op, int status, struct rpc_reply *rep
      */
     c->behind.is_unleased = c->behind.is_unleased || op->leased_at == 0;
     q->batch_size = 0;
+    q->index = done.index;
     end_entries(c, count,
                 (struct batch_result){.deleg_mode = reply->deleg_mode, .index = done.index});
     wake_waiters(c, 0);
@@ -337,8 +339,8 @@ static struct queued *append(struct client *c)
 {
     struct queued *entry = xcalloc(1, sizeof *entry);
     entry->moment = c->cache.moment;
+    entry->position = c->queue.added++;
     list_append(&c->queue.entries, &entry->node);
-    c->queue.added++;
     return entry;
 }
 
@@ -389,6 +391,11 @@ void queue_need(struct client *c, struct queued *place, queue_take_back_fn *take
 bool queue_is_needed(const struct queued *place)
 {
     return place && place->dependent;
+}
+
+uint64_t queue_position(const struct queued *place)
+{
+    return place->position;
 }
 
 static void take_back(struct client *c, const struct queued *place, struct queued *change)

@@ -43,6 +43,8 @@ typedef uint16_t queue_take_back_fn(struct client *c, struct bytes *body);
  * longer expires. */
 void queue_need(struct client *c, struct queued *place, queue_take_back_fn *take_back);
 bool queue_is_needed(const struct queued *place); /* false for NULL */
+/* The number of entries that were added before it. */
+uint64_t queue_position(const struct queued *place);
 /* True if the queue has waited long for a place: its chunkservers may be down. */
 bool queue_is_slow(const struct client *c);
 

@@ -9,6 +9,7 @@
 #include "client/pure/busiest.h"
 #include "client/pure/open_order.h"
 #include "client/pure/participant.h"
+#include "client/pure/resend_base.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/map.h"
@@ -91,12 +92,10 @@ struct client_session {
 struct client_inodes {
     struct map table;  /* number -> struct client_inode */
     struct list files; /* struct client_file; far fewer than inodes, and visited often */
-    struct list aging; /* struct inode_writes, the oldest first */
     struct list tails; /* struct tail, the oldest first */
     size_t tail_bytes;
-    size_t file_count, deleg_count, aging_count, error_count; /* of inodes with such a part */
-    struct map loss_bits;                                     /* core/loss_bits.c */
-    size_t maybe_lost_count; /* of its records with a maybe-lost mark */
+    size_t file_count, deleg_count, error_count; /* of inodes with such a part */
+    struct map loss_bits;                        /* core/loss_bits.c */
 };
 
 /* ---- core/load.c ---- */
@@ -118,9 +117,8 @@ struct client_table {
     uint64_t heard;            /* the newest version seen in any frame */
     bool fetching;
     struct list waiters;
-    struct loop_timer timer;          /* a fetch that failed is repeated */
-    uint64_t forgot_sum;              /* of its forgot_epochs; unsynced_table_changed sets it */
-    uint64_t forgot_sums[LAYOUT_END]; /* the same, for each layout */
+    struct loop_timer timer; /* a fetch that failed is repeated */
+    uint64_t forgot_sum;     /* of its forgot_epochs; resend_table_changed sets it */
 };
 
 /* ---- core/meta_call.c ---- */
@@ -149,6 +147,7 @@ struct client_queue {
     uint64_t moment;          /* all cache changes up to this moment have a reply */
     struct meta_op *batch;    /* in flight, or NULL */
     unsigned batch_size;      /* it has so many of the first entries */
+    uint64_t index;           /* of the log entry of the last batch that has succeeded */
     uint64_t losses;          /* losses of queued changes so far */
     uint64_t losses_told;     /* those that were reported */
     struct list waiters;
@@ -167,7 +166,6 @@ struct client_write_behind {
     uint64_t backoff_ms;    /* no new inode becomes private until then */
     bool is_unleased;       /* the leader has not leased all new inodes */
     bool has_room;          /* the leader last reported enough free space */
-    uint8_t synced_closes;  /* so many of the next files are likely to replace others (D43) */
 };
 
 /* ---- ops/dir_deleg.c ---- */
@@ -281,7 +279,9 @@ struct client {
     struct client_attr_hooks attr_hooks; /* all NULL: each recall waits for the expiry */
     client_barrier_fn *barrier;          /* or NULL */
     void *barrier_arg;
-    bool kernel_reads_beyond_end; /* delegs_is_beyond_known_end */
+    bool kernel_reads_beyond_end;   /* delegs_is_beyond_known_end */
+    client_writers_fn *ask_writers; /* or NULL */
+    void *ask_writers_arg;
     client_over_fn *over;
     void *over_arg;
     client_news_fn *news;
@@ -324,6 +324,12 @@ static inline bool client_is_mount(const struct client *c)
 }
 
 /* ---- file/file.c: files and handles ---- */
+enum resend_state : uint8_t {
+    RESEND_NONE,
+    RESEND_UNPROVEN, /* another host may have changed the file since its writes */
+    RESEND_DUE,
+};
+
 /* What all handles of one inode share. It exists while it has a reference: from each handle, each
  * operation under way, and the data path while it has dirty or in-flight data. */
 struct client_file {
@@ -343,8 +349,6 @@ struct client_file {
     bool may_lack_slots;     /* it may have changed unseen, as by a clone without a reply */
     bool is_left_out;        /* of the last vote in a pause, so its calls may go on */
     uint32_t writes_pending; /* opens for writing that have no handle yet */
-    /* Its first chunk generation, if it was created while this struct existed; else 0. */
-    uint32_t created_generation;
     /* What commits say: the map's generation at the oldest uncommitted write. */
     uint32_t dirty_generation;
     int error;            /* the last write-back error, sticky (D11, D28) */
@@ -365,6 +369,11 @@ struct client_file {
     unsigned lock_changes;         /* sent to the leader since the last take */
     uint64_t lock_backoff_ms;      /* no take before this time */
 
+    /* file/resend.c */
+    enum resend_state resend;
+    struct resend_base base;
+    unsigned verdicts_due; /* calls of client_judge_writers */
+
     /* The data path writes these. file/file.c reads them for getattr. */
     bool dirty;                   /* data unflushed, or size, mtime or chunks uncommitted */
     bool dirty_has_grown;         /* a chunk is longer than its last commit says */
@@ -378,7 +387,6 @@ struct client_file {
     struct queued *place;            /* in the queue, for the commit of what is being written out */
     bool is_promised;                /* a close has returned before all data was written */
     bool has_write_backs;   /* among the dirty data: the file may have had its last close */
-    bool is_rewritten;      /* its writers replace truncated contents: see rewrite_note */
     bool has_new_rights;    /* its mode, owner or group has changed while it was in use */
     struct file_data *data; /* data path, NULL until it needs it */
 };

@@ -113,7 +113,7 @@ static void finish_fetch(struct meta_op *op, int status, struct rpc_reply *reply
         status = apply(c, reply);
     if (status == 0 && c->table.version > before) {
         if (c->data)
-            unsynced_table_changed(c);
+            resend_table_changed(c);
         wake(c, 0);
         if (c->data)
             chunk_io_table_changed(c);

@@ -28,8 +28,8 @@ void file_drop(struct client_file *f);
 /* Records the loss of acknowledged data or changes of the file. Every handle reports it until its
  * next sync. If none of them syncs, the file's next sync reports it. */
 void file_lost(struct client *c, uint64_t inode, int status);
-/* A newer table is here: marks the unsynced writes that it shows as lost. */
-void unsynced_table_changed(struct client *c);
+/* A newer table is here: files whose unsynced writes it shows as lost send them again. */
+void resend_table_changed(struct client *c);
 /* The leader recalls the delegation of this file. */
 void delegs_recalled(struct client *c, uint64_t inode);
 

@@ -121,18 +121,11 @@ static void on_source_synced(void *arg, int status)
         end(arg, status);
 }
 
-/* True if the source needs a sync first. A clone of this client's unsynced writes would hide their
- * loss in a power cut, which only this client can detect (F3). Writes of other mounts count too,
- * because a close, a rename and an unmount treat a clone as durable (D60, D61). And the leader
- * clones no file with an unflushed tail. */
+/* True if the source needs a sync first, because a clone counts as durable (F3). A loss bit makes
+ * that sync fail. */
 static bool has_unsynced_writes(const struct client_file *f)
 {
-    if (f->owner->writes)
-        CHUNK_STATES_EACH(state, &f->owner->writes->chunks)
-            if (state->unsynced)
-                return true;
-    return f->dirty || file_map(f)->may_be_unsynced || file_map(f)->unflushed_news != 0 ||
-           loss_bits_is_maybe_lost(f->c, f->inode) || loss_bits_is_lost(f->c, f->inode);
+    return f->dirty || unflushed_may_exist(f) || loss_bits_is_lost(f->c, f->inode);
 }
 
 /* Saves the leader a request that it would refuse. A clone takes whole chunks, or the rest of the

@@ -2,8 +2,8 @@
  * resize.c decide when to send it.
  *
  * It lists chunk slots in two parts: first the chunks that this client has created (`made`), then
- * the older ones whose length or count of blocks has changed (`blocks_new`). For each chunk that
- * has grown without a sync it also reports an unflushed tail.
+ * the older ones whose length or count of blocks has changed (`blocks_new`). It names only
+ * what is synced, so a power cut takes nothing that the leader knows (D36).
  *
  * A commit goes out alone, unless the file's close has already returned. That close has reserved a
  * *place* in the write-behind queue, and the commit then travels in a batch. */
@@ -21,49 +21,40 @@
 
 /* ---- its slots ---- */
 
-static void add_slot(const struct client_file *f, struct chunk_state *state, unsigned wanted,
+/* What later writes have added stays for the next commit. */
+static void add_slot(const struct client_file *f, struct chunk_state *state,
                      struct commit_slots *slots)
 {
-    /* SLOTS_EARLIER leaves out a new chunk that lies wholly beyond the size being committed,
-     * because it may not be stable yet (D36). */
-    if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
+    uint32_t length = chunk_map_length(file_map(f), state->index, state->generation);
+    if (state->made && state->has_grown && state->synced_length == 0)
         return;
     slots->items[slots->count++] = (struct rec_chunk_slot){
         .index = state->index,
         .generation = state->generation,
         .blocks = state->blocks,
-        .length = chunk_map_length(file_map(f), state->index, state->generation),
+        .length = state->has_grown ? state->synced_length : length,
     };
-    if (state->is_unflushed)
-        slots->unsynced[slots->unsynced_count++] =
-            (struct rec_growth){.index = state->index,
-                                .synced_length = state->unflushed_from,
-                                .epoch = state->unflushed_epoch};
-    state->blocks_new = false; /* so no chunk is in both parts */
+    state->blocks_new = state->has_grown;
 }
 
 /* Collects the slots for a commit. `wanted` is a set of enum slots_wanted. The caller releases
  * them. */
 struct commit_slots commit_slots_take(struct file_data *fd, unsigned wanted)
 {
-    struct commit_slots slots = {.items = xcalloc(fd->chunks->count + 1, sizeof *slots.items),
-                                 .unsynced =
-                                     xcalloc(fd->chunks->count + 1, sizeof *slots.unsynced)};
-    CHUNK_STATES_EACH(state, fd->chunks)
+    struct commit_slots slots = {.items = xcalloc(fd->chunks.count + 1, sizeof *slots.items)};
+    CHUNK_STATES_EACH(state, &fd->chunks)
         if (state->made && (wanted & SLOTS_MADE))
-            add_slot(fd->f, state, wanted, &slots);
+            add_slot(fd->f, state, &slots);
     slots.added_count = slots.count;
-    CHUNK_STATES_EACH(state, fd->chunks)
-        if (state->blocks_new && (wanted & SLOTS_TOUCHED))
-            add_slot(fd->f, state, wanted, &slots);
-    CHECK(slots.count <= fd->chunks->count && slots.unsynced_count <= slots.count);
+    CHUNK_STATES_EACH(state, &fd->chunks)
+        if (!state->made && state->blocks_new && (wanted & SLOTS_TOUCHED))
+            add_slot(fd->f, state, &slots);
     return slots;
 }
 
 void commit_slots_release(struct commit_slots *slots)
 {
     free(slots->items);
-    free(slots->unsynced);
 }
 
 /* ---- the request ---- */
@@ -126,8 +117,6 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
     op->fn.done = done;
     op->file = file_hold(f);
     op->inode = f->inode;
-    if (slots->unsynced_count > 0)
-        unflushed_note(file_map(f));
     encode_meta_commit(
         &op->call.body,
         &(struct msg_meta_commit){
@@ -137,17 +126,12 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
             .mtime_ns = mtime_ns,
             .added = {.count = added, .items = records},
             .touched = {.count = count - added, .items = records + added},
-            .unsynced = {.count = slots->unsynced_count, .items = slots->unsynced},
             .is_synced = slots->is_synced,
             .sets_mark = slots->sets_mark,
             .ownership = f->paid_ownership,
             .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
         });
     op->call.deadline_ms = deadline_ms;
-    /* A rename that is queued behind this place relies on a synced commit. If the sync has failed,
-     * leaving the place takes the rename back (D63), and the commit goes out alone. */
-    if (queue_is_needed(f->place) && !slots->is_synced)
-        queue_leave(f->c, f->place);
     if (f->place) {
         struct wire_attr shown = f->attr;
         file_overlay(f->c, &shown);

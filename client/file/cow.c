@@ -179,7 +179,8 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
 
 void cow_begin(struct resize *r)
 {
-    CHECK(r->kind == RESIZE_COW && !r->f->dirty && r->fd->request_count == 0);
+    CHECK(r->kind == RESIZE_COW && r->fd->request_count == 0);
+    CHECK(!r->f->dirty || r->f->resend != RESEND_NONE);
     r->deadline_ms = r->cow.deadline_ms != 0 ? r->cow.deadline_ms : client_deadline(r->f->c);
     loop_timer_init(&r->timer, r->f->c->loop, on_rested, r);
     ask_leader(r, false);

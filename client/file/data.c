@@ -4,19 +4,19 @@
  * Reads, flushes, truncates and fallocates are checked here, and then go to the file's gate
  * (gate.c), which orders them.
  *
- * A file is *dirty* from its first write until all is committed. It then holds a reference to
- * itself, so it outlives its handles, and two timers run: one sends unsent data after a second
- * without a write, and one commits every 5 s. To *abandon* a file is to drop its unflushed data and
- * fail all its calls, usually because the session is lost.
+ * A file is *dirty* from its first write until all is synced and committed. It then holds a
+ * reference to itself, so it outlives its handles, and two timers run: one sends unsent data after
+ * a second without a write, and one commits every 5 s. To *abandon* a file is to drop its unflushed
+ * data and fail all its calls.
  *
  * A close normally waits for its flush. For a new private file it returns at once (close_behind).
- * The file is then *promised*: no program would see a timeout, so its writes get no deadline. Its
+ * The file is then *promised*: no program would see a timeout, so its flush gets no deadline. Its
  * commit gets a *place* in the write-behind queue, so that later changes wait for it. */
 #include "client/core/kept.h"
 #include "client/core/queue.h"
 #include "client/core/tail.h"
-#include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "client/file/resend.h"
 #include "common/base/xalloc.h"
 
 #include <stdlib.h>
@@ -27,8 +27,7 @@
 #include "common/base/banned.h"
 
 enum {
-    /* The limit of bytes written after close. Other clients wait for them. They have no deadline,
-     * so they must not use up a file's capacity for requests. */
+    /* The limit of bytes written after close. Other clients wait for them. */
     BEHIND_MAX = FILE_FLYING_MAX / 2,
     BEHIND_PIECES_MAX = PIECES_MAX / 2,
 };
@@ -45,7 +44,10 @@ void client_data_create(struct client *c)
     struct client_data *data = xcalloc(1, sizeof *data);
     data->c = c;
     list_init(&data->senders);
+    list_init(&data->unsent_files);
     list_init(&data->dirty_files);
+    list_init(&data->keepers);
+    loop_timer_init(&data->room_timer, c->loop, write_room_on_timer, data);
     list_init(&data->room_waiters);
     list_init(&data->fetched);
     list_init(&data->retrying);
@@ -68,10 +70,10 @@ void client_data_destroy(struct client *c)
     files_each(c, cancel_file, NULL); /* reads in flight keep references to their files */
     chunk_peers_destroy(c);
     CHECK(data->buffered_bytes == 0 && data->piece_count == 0 && data->flying_bytes == 0 &&
-          data->fetched_bytes == 0);
+          data->fetched_bytes == 0 && data->kept_bytes == 0);
     CHECK(list_empty(&data->retrying));
     loop_timer_stop(&data->retry_timer);
-    unsynced_release(c);
+    loop_timer_stop(&data->room_timer);
     buf_unref(data->zeros);
     free(data);
     c->data = NULL;
@@ -80,7 +82,7 @@ void client_data_destroy(struct client *c)
 /* ---- of a file ---- */
 
 /* No write has come for IDLE_SEND_MS, so all unsent data leaves (`push`). Nothing can leave without
- * a session. If there has been none for a whole timeout, since `stalled_ms`, the data is
+ * a session. If a tool has had none for a whole timeout, since `stalled_ms`, its data is
  * dropped. */
 static void on_idle(void *arg)
 {
@@ -88,7 +90,7 @@ static void on_idle(void *arg)
     struct client_file *f = file_hold(fd->f);
     struct client *c = f->c;
     uint64_t now_ms = loop_now_ms();
-    bool no_session = c->session.id == 0;
+    bool no_session = c->session.id == 0 && !client_is_mount(c);
     if (!no_session)
         fd->stalled_ms = 0;
     else if (fd->stalled_ms == 0)
@@ -128,15 +130,16 @@ struct file_data *file_data_get(struct client_file *f)
     fd->f = f;
     fd->fail_floor = UINT64_MAX;
     map_init(&fd->windows, prng_next(&f->c->prng));
-    fd->chunks = unsynced_open(f);
     struct list *lists[] = {&fd->windows_unsent, &fd->windows_full, &fd->sender_node,
                             &fd->dirty_node,     &fd->flushes,      &fd->waiting,
                             &fd->resizes,        &fd->reads,        &fd->fetches,
-                            &fd->seeks,          &fd->retry_node,   &fd->clones};
+                            &fd->seeks,          &fd->retry_node,   &fd->clones,
+                            &fd->windows_kept,   &fd->unsent_node,  &fd->keeper_node};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         list_init(lists[i]);
     loop_timer_init(&fd->idle_timer, f->c->loop, on_idle, fd);
     loop_timer_init(&fd->commit_timer, f->c->loop, on_commit_time, fd);
+    loop_timer_init(&fd->resend_timer, f->c->loop, resend_on_timer, fd);
     f->data = fd;
     return fd;
 }
@@ -149,7 +152,8 @@ void file_data_release(struct client_file *f)
     CHECK(!fd->held && fd->piece_count == 0 && fd->windows.count == 0 && list_empty(&fd->flushes) &&
           list_empty(&fd->waiting) && list_empty(&fd->reads));
     read_ahead_abandon(fd);
-    unsynced_close(f);
+    chunk_states_release(&fd->chunks);
+    loop_timer_stop(&fd->resend_timer);
     list_remove(&fd->retry_node);
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
@@ -167,6 +171,7 @@ void file_data_dirty(struct file_data *fd, const struct client_handle *h, uint64
     if (!fd->held) {
         fd->held = true;
         file_hold(fd->f);
+        list_append(&fd->f->c->data->dirty_files, &fd->dirty_node);
         loop_timer_start_ms(&fd->commit_timer, COMMIT_MS);
     }
     loop_timer_start_ms(&fd->idle_timer, IDLE_SEND_MS);
@@ -175,14 +180,13 @@ void file_data_dirty(struct file_data *fd, const struct client_handle *h, uint64
 /* Every write is committed or given up. */
 void file_data_clean(struct file_data *fd)
 {
-    CHECK(!mark_may_exist(fd->f));
+    CHECK(!mark_may_exist(fd->f) && !file_is_stranded(fd->f) && fd->windows.count == 0);
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
     fd->fail_floor = UINT64_MAX;
     fd->committed_count = fd->write_count;
-    fd->is_sync_late = fd->is_commit_due = false;
-    growth_committed(fd, UINT64_MAX);
-    unflushed_forget(fd);
+    fd->is_commit_due = fd->is_commit_open = false;
+    list_remove(&fd->dirty_node);
     file_cleaned(fd->f);
     if (fd->held) {
         fd->held = false;
@@ -198,6 +202,13 @@ bool file_data_is_busy(const struct client_file *f)
             !list_empty(&fd->waiting) || !list_empty(&fd->resizes) || !list_empty(&fd->clones));
 }
 
+bool file_may_be_unsynced(const struct client *c, uint64_t inode)
+{
+    const struct client_inode *owner = client_inode_find(c, inode);
+    const struct client_file *f = owner ? owner->file : NULL;
+    return (owner && owner->map.unflushed_news != 0) || (f && (f->dirty || file_data_is_busy(f)));
+}
+
 void file_data_forget_read(struct client_file *f)
 {
     tail_drop(f->c, f->inode);
@@ -209,7 +220,7 @@ void file_data_forget_made(struct client_file *f)
 {
     if (!f->data)
         return;
-    CHUNK_STATES_EACH(state, f->data->chunks)
+    CHUNK_STATES_EACH(state, &f->data->chunks)
         chunk_state_unmake(f->data, state);
 }
 
@@ -223,6 +234,7 @@ void file_data_abandon(struct client_file *f, int status)
     }
     file_hold(f);
     fd->abandons++;
+    f->resend = RESEND_NONE;
     tail_drop(f->c, f->inode);
     struct list waiting;
     list_take_all(&waiting, &fd->waiting);
@@ -231,6 +243,9 @@ void file_data_abandon(struct client_file *f, int status)
     mark_forget(fd);
     file_data_clean(fd);
     flush_abandon(fd, status);
+    CHUNK_STATES_EACH(state, &fd->chunks)
+        if (state->has_grown)
+            flush_take_back(fd, state);
     resize_abandon(fd, status);
     read_abandon(fd, status);
     seek_abandon(fd, status);
@@ -341,39 +356,14 @@ static void on_closed_behind(void *arg, int status)
     file_drop(f);
 }
 
-/* The close returns before the data is written. So the file's current and future requests must not
- * time out while chunkservers are away (L20). */
-static void mark_promised(struct client_file *f)
-{
-    f->is_promised = true;
-    keep_inode(f->c, f->inode);
-    MAP_EACH(e, &f->data->windows) {
-        struct window *w = e->value;
-        LIST_EACH(node, &w->requests)
-            CONTAINER_OF(node, struct write_request, node)->io.deadline_ms = queue_deadline();
-    }
-}
-
-/* A rename over another file needs a sync first, which costs a second log entry if the commit has
- * already gone out. So after such a rename, the next `synced_closes` new files are synced with
- * their close. Only a file without an earlier commit qualifies, because the reply to a write-behind
- * batch would not report the loss of that commit's data. */
-static enum flush_kind kind_of_close(struct client_file *f)
-{
-    if (f->c->behind.synced_closes == 0 || f->attr.size != 0 || file_map(f)->unflushed_news != 0)
-        return FLUSH_CLOSE;
-    f->c->behind.synced_closes--;
-    return FLUSH_FDATASYNC;
-}
-
 /* True if the leader may refuse the file's next commit for its chunks (S32). That would end the
  * session if the commit were in a batch (L8). A refused reservation leaves such chunks. */
 static bool may_be_refused(const struct client_file *f)
 {
     enum { CHUNKS_MAX = 1024 };
-    if (f->data->chunks->count > CHUNKS_MAX)
+    if (f->data->chunks.count > CHUNKS_MAX)
         return true;
-    CHUNK_STATES_EACH(state, f->data->chunks)
+    CHUNK_STATES_EACH(state, &f->data->chunks)
         if (state->made && (uint64_t)state->index * CHUNK_SIZE >= file_size(f))
             return true;
     return false;
@@ -382,15 +372,18 @@ static bool may_be_refused(const struct client_file *f)
 /* Starts the flush of a new, private file, and returns true: close need not wait for it.
  * Not for a file without a name: it may be gone at the leader before its last commit, which would
  * be refused then. Not for a marked file: it may have no commit to fill its place, and the removal
- * of the mark would wait behind that place. */
+ * of the mark would wait behind that place. Not for a file of a later generation: it may have been
+ * truncated, and its old contents are gone already (D60). */
 static bool close_behind(struct client_handle *h)
 {
     struct client_file *f = h->file;
     struct client *c = f->c;
     if (!queue_may_add(c) || !inode_is_made_here(c, f->inode) || f->attr.nlink == 0 || !f->dirty)
         return false;
+    if (f->attr.chunk_generation != c->behind.generation)
+        return false;
     bool has_error = f->error_count != h->errors_told;
-    bool is_flushing = f->place || !list_empty(&f->data->flushes);
+    bool is_flushing = f->place || !list_empty(&f->data->flushes) || file_is_stranded(f);
     bool is_buffer_large =
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX;
     if (has_error || is_flushing || is_buffer_large || mark_may_exist(f) || may_be_refused(f))
@@ -398,21 +391,20 @@ static bool close_behind(struct client_handle *h)
     if (gate_must_wait(f->data, CALL_FLUSH))
         return false; /* a write at the gate may need credit, whose request waits for the queue */
     queue_place(c, &f->place);
-    mark_promised(f);
-    file_data_flush(f, kind_of_close(f), client_deadline(c), on_closed_behind, file_hold(f));
+    f->is_promised = true;
+    keep_inode(c, f->inode);
+    file_data_flush(f, FLUSH_CLOSE, queue_deadline(), on_closed_behind, file_hold(f));
     return true;
 }
 
-/* The flush of a close. It is an fsync if the file was truncated and rewritten (rewrite.c). */
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    bool syncs = rewrite_needs_sync(h->file);
-    if (!(h->flags & OPEN_WRITE) || (!syncs && close_behind(h))) {
+    if (!(h->flags & OPEN_WRITE) || close_behind(h)) {
         done(arg, 0);
         return;
     }
-    flush_handle(h, syncs ? FLUSH_FSYNC : FLUSH_CLOSE, false, done, arg);
+    flush_handle(h, FLUSH_CLOSE, false, done, arg);
 }
 
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg)
@@ -431,7 +423,7 @@ void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadl
                      client_done_fn *done, void *arg)
 {
     bool waits = f->data && gate_must_wait(f->data, CALL_FLUSH);
-    if (!waits && !f->dirty && (kind == FLUSH_CLOSE || (!f->data && !unsynced_known(f)))) {
+    if (!waits && !f->dirty && (kind == FLUSH_CLOSE || (!f->data && !unflushed_may_exist(f)))) {
         done(arg, 0);
         return;
     }
@@ -441,6 +433,68 @@ void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadl
                                     .flush = kind,
                                     .done = done,
                                     .arg = arg});
+}
+
+/* ---- all files ---- */
+
+struct write_out {
+    struct client *c;
+    unsigned pending;
+    int status;
+    client_done_fn *done;
+    void *arg;
+};
+
+static void on_written_out(void *arg, int status)
+{
+    struct write_out *w = arg;
+    if (w->status == 0)
+        w->status = status;
+    if (--w->pending > 0)
+        return;
+    w->done(w->arg, w->status);
+    free(w);
+}
+
+/* Flushes the dirty files, and waits for the write-behind queue. The queue alone is not enough,
+ * because metadata goes ahead of slow data. Files that are open for writing count only
+ * `with_open`. */
+void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
+{
+    struct bytes files = {0};
+    struct write_out *w = xmalloc(sizeof *w);
+    *w = (struct write_out){.pending = 1, .done = done, .arg = arg};
+    LIST_EACH_OF(struct file_data, fd, &c->data->dirty_files, dirty_node) {
+        if (!with_open && !fd->f->is_promised && file_has_writer(fd->f))
+            continue;
+        struct client_file *f = file_hold(fd->f); /* callbacks close files */
+        bytes_append(&files, (const void *)&f, sizeof(struct client_file *));
+        w->pending++;
+    }
+    for (size_t at = 0; at < files.size; at += sizeof(struct client_file *)) {
+        struct client_file *f;
+        memcpy((void *)&f, files.data + at, sizeof(struct client_file *));
+        file_data_flush(f, FLUSH_CLOSE, client_deadline(c), on_written_out, w);
+        file_drop(f);
+    }
+    bytes_release(&files);
+    client_sync(c, on_written_out, w);
+}
+
+/* The kernel and umount(8) may drop the error, so the root also keeps a loss for its next fsync. */
+static void on_synced_all(void *arg, int status)
+{
+    struct write_out *w = arg;
+    if (status != 0 && err_retry(status) != RETRY_LATER)
+        queue_directory_lost(w->c, ROOT_INODE);
+    on_written_out(w, status);
+}
+
+void client_sync_all(struct client *c, client_done_fn *done, void *arg)
+{
+    struct write_out *w = xmalloc(sizeof *w);
+    *w = (struct write_out){.c = c, .pending = 1, .done = done, .arg = arg};
+    client_write_out(c, true, on_synced_all, w);
 }
 
 /* ---- truncate: see resize.c ---- */

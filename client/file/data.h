@@ -4,13 +4,13 @@
  *   gate.c        the order of calls, and the preconditions of a write or resize
  *   credit.c      pays for growth below a quota
  *   write.c       writes and appends
- *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
+ *   write_buf.c   written data by 1 MiB windows, until it is synced and committed
+ *   write_room.c  the limits of that buffer: writers wait, and flushes free it
  *   write_send.c  pieces -> requests, limits in flight, replies
  *   flush.c       flush and fsync
  *   commit.c      gives the leader size, time and new chunks
  *   map_load.c    gets the chunk map from the leader
- *   growth.c      growth that is not stable yet: synced before its commit, or taken back
- *   rewrite.c     a file that is truncated and written again is synced when it is closed
+ *   resend.c      sends the buffer again, after a power cut or a lost session
  *   resize.c      truncate, fallocate
  *   reserve.c     disk space for fallocate
  *   cow.c         a copy of a frozen chunk, before its first change
@@ -21,18 +21,17 @@
  *
  * In sync/:
  *   flush_sync.c  their syncs of chunks
- *   unflushed.c   growth that is committed before it is stable
+ *   unflushed.c   the unsynced writes of mounts of the previous release
  *   mark.c        spares the commits of a series of fsyncs
- *   unsynced.c    chunks of closed files that are not stable yet
- *   sync_all.c    syncs all files that have such chunks, as for an unmount
  *
  * client/chunk/chunk_io.h runs each operation on a chunk.
  *
  * The invariants:
  *   - Unsent pieces of a file never overlap. A request lies in one window. Two requests in flight
  *     never touch the same block (chunkserver/chain/chain.h relies on it).
- *   - Every unacknowledged byte is in a piece. So a read that captures the pieces when it begins
- *     sees every earlier write.
+ *   - In a mount, every byte is in a piece until it is synced and committed. So a read that
+ *     captures the pieces when it begins sees every earlier write, even after a power cut.
+ *   - A commit names only what is synced. So the writes of a clean file are durable.
  *   - A dirty file has a reference.
  * All on the client's loop. */
 #ifndef CAIRN_CLIENT_FILE_DATA_H
@@ -40,12 +39,15 @@
 
 #include "client/chunk/chunk_io.h"
 #include "client/file/file.h"
+#include "client/pure/chunk_state.h"
 
 enum {
     WINDOW_SIZE = CHUNK_IO_BYTES_MAX,        /* requests never cross its bounds, so that a stream's
                                                 requests never share a block */
     FILE_FLYING_MAX = 8 << 20,               /* bytes of writes under way per file */
     FILE_BUFFERED_MAX = 2 * FILE_FLYING_MAX, /* more is no faster, and another mount waits for it */
+    FILE_KEPT_SYNC = 32 << 20,               /* so many kept bytes of a file start a flush */
+    FILE_KEPT_MAX = 3 * FILE_KEPT_SYNC,      /* a stream goes on during that flush */
     ALL_FLYING_MAX = 64 << 20,               /* and over all files */
     CHUNK_FLYING_MAX = 48,                   /* requests per chunk; a head refuses the 65th */
     PAUSE_BUFFERED_MAX = 8 << 20, /* over all files, during a pause: all clients wait for it */
@@ -59,51 +61,48 @@ enum {
 
 /* ---- of the client ---- */
 
-/* A round of unsynced.c proves that the files which were closed before it are on the disks. */
-struct flush_round {
-    uint64_t number;
-    enum flush_round_step {
-        ROUND_NONE,
-        ROUND_QUEUED,   /* their commits may still be in the write-behind queue */
-        ROUND_ANSWERED, /* the next keep-alive's reply has a log index that covers them */
-        ROUND_FLUSHING, /* until the leader's clean index reaches `index` */
-    } step;
-    uint64_t queued, table_version; /* at its begin */
-    uint64_t index;
-};
-
 struct client_data {
     struct client *c;
-    uint64_t buffered_bytes; /* of all pieces, sent or not; bounded by write_buffer_bytes */
-    unsigned piece_count;    /* of all files; bounded by PIECES_MAX */
+    /* Of the pieces that are unsent or under way, and of the kept ones. The sum is bounded by
+     * write_buffer_bytes. */
+    uint64_t buffered_bytes, kept_bytes;
+    unsigned piece_count; /* unsent or under way; bounded by PIECES_MAX */
     uint64_t flying_bytes;
     struct list senders;      /* files that wait for capacity in ALL_FLYING_MAX */
-    struct list dirty_files;  /* files with unsent pieces */
-    struct list room_waiters; /* writes whose callback waits for buffer space */
-    struct list fetched;      /* cached fetches, the oldest first */
-    uint64_t fetched_bytes;   /* of them; bounded by read_ahead_bytes */
+    struct list unsent_files; /* files with unsent pieces */
+    struct list dirty_files;
+    struct list keepers;          /* files with kept pieces, for which no flush was started */
+    struct loop_timer room_timer; /* starts such flushes */
+    uint64_t moved_ms;            /* when a write or a sync has last succeeded */
+    bool is_stalled;              /* since then, a writer has waited in vain for the full buffer */
+    struct list room_waiters;     /* writes whose callback waits for buffer space */
+    struct list fetched;          /* cached fetches, the oldest first */
+    uint64_t fetched_bytes;       /* of them; bounded by read_ahead_bytes */
     struct buf *zeros;
     const struct read *answering; /* during its callback, if its pieces lie in its segments */
     struct list retrying;         /* files whose first call waits for gate_retry_all */
     struct loop_timer retry_timer;
-    struct flush_round flush_round;
 };
 
 /* ---- pieces and windows ---- */
 
 struct piece {
-    struct list node; /* window->pieces or request->pieces, in order of offset */
+    struct list node; /* window->pieces, request->pieces or window->kept, in order of offset */
     uint64_t offset;
     uint32_t size;
     uint32_t room; /* free bytes at the end of a gather buffer */
     struct buf *buf;
     size_t at;
+    /* Of a kept piece: its share of kept_bytes, and the file's write_count at its reply. Else 0. */
+    uint32_t cost;
+    uint64_t kept_at;
 };
 
 struct window {
     struct file_data *fd;
     uint64_t index; /* offset / WINDOW_SIZE */
-    struct list pieces, requests;
+    struct list pieces, requests, kept;
+    struct list kept_node; /* in fd->windows_kept while it has kept pieces */
     struct list node;      /* in fd->windows_unsent while it has pieces */
     struct list full_node; /* in fd->windows_full while they reach its end */
     /* By block: 1 while a request under way touches it. */
@@ -126,10 +125,9 @@ struct file_mark {
         MARK_UNSURE, /* the leader may have it: it must be removed, and must not be used */
         MARK_SET,
     } state;
-    bool owes_time;        /* an fsync has deferred its commit, and none has succeeded since */
-    unsigned series;       /* fsyncs after overwrites, in a row; counts up to SERIES_MIN */
-    uint64_t synced_ms;    /* when the last of them ended, */
-    uint64_t synced_count; /* and the write_count that it covered */
+    bool owes_time;     /* an fsync has deferred its commit, and none has succeeded since */
+    unsigned series;    /* fsyncs after overwrites, in a row; counts up to SERIES_MIN */
+    uint64_t synced_ms; /* when the last of them ended */
 };
 
 struct file_data {
@@ -140,26 +138,34 @@ struct file_data {
     struct map windows;         /* index -> struct window */
     struct list windows_unsent; /* in order of their first piece */
     struct list windows_full;   /* those that may leave without a push */
-    unsigned piece_count;       /* unsent or under way */
-    uint64_t buffered_bytes;    /* of them; bounded by FILE_BUFFERED_MAX */
+    struct list windows_kept;
+    uint64_t kept_bytes;     /* bounded by FILE_KEPT_MAX */
+    unsigned piece_count;    /* unsent or under way */
+    uint64_t buffered_bytes; /* of them; bounded by FILE_BUFFERED_MAX */
     unsigned request_count;
     uint64_t flying_bytes;
     bool push;       /* send everything, not only full windows */
     bool syncs_last; /* during this push, the last request to each chunk has CHUNK_WRITE_SYNC */
-    struct list sender_node, dirty_node;
+    struct list sender_node, unsent_node, dirty_node, keeper_node;
     struct loop_timer idle_timer, commit_timer;
-    struct chunk_states *chunks; /* of the inode's `writes`, which outlive this struct */
-    uint64_t fail_floor;         /* lowest offset of a write that failed; UINT64_MAX = none */
-    uint64_t write_count;        /* writes accepted so far */
-    uint64_t moved_ms;           /* when one last made progress */
-    uint64_t stalled_ms;         /* since when unsent data waits for a session; 0 = it does not */
+    struct chunk_states chunks;
+    uint64_t fail_floor;  /* lowest offset of a write that failed; UINT64_MAX = none */
+    uint64_t write_count; /* writes accepted so far */
+    uint64_t moved_ms;    /* when one last made progress */
+    uint64_t stalled_ms;  /* since when a tool's data waits for a session; 0 = it does not */
+    bool is_stalled;      /* since moved_ms, a writer has waited in vain for the file's buffer */
+
+    /* resend.c */
+    struct loop_timer resend_timer; /* no step begins while it runs */
+    int resend_failure;             /* of a step, if it is final */
+    bool is_gap_zeroed;
 
     /* flush.c */
     struct list flushes;      /* in order; the first may be beyond its data stage */
     unsigned flushes_of_data; /* those that wait for data; new writes wait behind them */
     uint64_t committed_count; /* write_count of the last commit that ended, */
     uint64_t queued_count;    /* and of the last one that was put into the queue (queue.h) */
-    bool is_sync_late;        /* a sync has timed out: the next commit is ordered, also a close's */
+    bool is_commit_open;      /* the last one may take effect, and has had no reply */
     bool is_commit_due;       /* commit_timer has found the file busy: defer no commit */
     struct file_mark mark;
 
@@ -196,40 +202,17 @@ void file_data_clean(struct file_data *fd);
 enum slots_wanted {
     SLOTS_MADE = 1,
     SLOTS_TOUCHED = 2,
-    SLOTS_EARLIER = 4, /* no new chunk behind the committed size: it may not be stable (D36) */
 };
 /* The caller releases them. */
 struct commit_slots commit_slots_take(struct file_data *fd, unsigned wanted);
 void commit_slots_release(struct commit_slots *slots);
 
-/* ---- growth.c ---- */
-
-/* A write was acknowledged without a sync. Call it before the chunk map has the new length. */
-void growth_note(struct file_data *fd, struct chunk_state *state, const struct chunk_io *write);
-/* The bytes by which the client has let the file grow, and that are not committed. */
-uint64_t flush_owed_bytes(const struct client_file *f);
-/* Over all chunks of the file. */
-uint64_t growth_bytes(const struct file_data *fd);
-/* True if the growth, with all that is buffered, is small enough for an ordered commit. */
-bool growth_is_ordered(const struct file_data *fd);
-/* The leader may know the chunks' lengths up to that size of the file: they stay. */
-void growth_committed(struct file_data *fd, uint64_t size);
-/* The chunk's servers have lost what was not synced. Shortens it in the chunk map to what was
- * committed, or removes it. Returns the offset at which the file must end; UINT64_MAX = any. */
-uint64_t growth_take_back(struct file_data *fd, struct chunk_state *state);
-
 /* ---- unflushed.c ---- */
 
-/* The chunk grows from `length` on, or is made, in that epoch of its shard and without a sync. */
-void unflushed_begin(struct chunk_state *state, uint32_t length, uint64_t epoch);
-/* A sync has succeeded that began when the chunk had that length. */
-void unflushed_synced(const struct file_data *fd, struct chunk_state *state, uint32_t length);
-/* The leader has taken these slots. */
-void unflushed_committed(const struct file_data *fd, const struct commit_slots *slots);
-/* No growth is left to commit. */
-void unflushed_forget(const struct file_data *fd);
-/* True if a power cut has met growth in this range of the file before its commit. */
-bool unflushed_is_lost(const struct file_data *fd, uint64_t offset, uint64_t end);
+/* True if an fsync may have writes of another mount to cover. */
+bool unflushed_may_exist(const struct client_file *f);
+/* An fsync begins: the chunks of such writes count as unsynced. */
+void unflushed_cover(struct file_data *fd);
 /* The leader may have a new unflushed tail of the file. */
 void unflushed_note(struct chunk_map *map);
 /* True if the leader may have cut the file since its map was loaded, or is about to. */
@@ -246,14 +229,10 @@ void mark_confirm(struct file_data *fd);
 /* The mark is removed, or the session that had it is over. */
 void mark_forget(struct file_data *fd);
 
-/* ---- rewrite.c ---- */
+/* ---- resend.c; resend.h has the rest ---- */
 
-/* A write or resize has passed the gate. Notes whether it begins to fill a truncated file. */
-void rewrite_note(struct client_file *f);
-/* True if a close must sync the file. */
-bool rewrite_needs_sync(const struct client_file *f);
-/* A handle was released. The rewrite ends with the last writer. */
-void rewrite_release(struct client_file *f);
+/* Of file_data.resend_timer. */
+void resend_on_timer(void *fd);
 
 /* ---- write_buf.c ---- */
 
@@ -261,7 +240,7 @@ void rewrite_release(struct client_file *f);
  * copies. Splits at window bounds. */
 void write_buf_put(struct file_data *fd, uint64_t offset, struct buf *buf, size_t at,
                    uint64_t size);
-/* The next stretch from `offset` on, at most up to `end`: buffered (unsent before sent) or not. */
+/* The next stretch from `offset` on, at most up to `end`: buffered (the newest piece) or not. */
 struct stretch {
     uint64_t size;
     struct buf *buf; /* NULL = not buffered */
@@ -274,13 +253,23 @@ void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct 
 bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces);
 /* The request of such a run has ended: frees its pieces, and its blocks may be sent again. */
 void write_buf_end_run(struct window *w, struct list *pieces);
-/* True when all pieces of the file are one unsent run of data. */
-bool write_buf_is_one_run(struct file_data *fd);
+/* The same, but the pieces stay, as kept ones. */
+void write_buf_keep_run(struct window *w, struct list *pieces);
+/* Frees the pieces that were kept when the file's write_count was at most this. */
+void write_buf_release(struct file_data *fd, uint64_t write_count);
+/* Frees the kept bytes from that offset on. */
+void write_buf_cut_kept(struct file_data *fd, uint64_t end);
+/* Makes the kept bytes unsent again, where no newer ones are. No request may be under way. */
+void write_buf_unkeep(struct file_data *fd);
+/* The lowest offset of an unsent or kept byte; UINT64_MAX if there is none. */
+uint64_t write_buf_first_offset(const struct file_data *fd);
 bool write_buf_is_full(const struct window *w); /* its last run reaches its end */
 void window_tidy(struct window *w);             /* frees it when it is empty */
 void write_buf_drop_all(struct file_data *fd);
 
 /* ---- write_send.c ---- */
+
+struct data_call;
 
 /* Removes the chunk from the file if it was created here and is not committed. */
 void chunk_state_unmake(struct file_data *fd, struct chunk_state *state);
@@ -288,33 +277,44 @@ void chunk_state_unmake(struct file_data *fd, struct chunk_state *state);
 void write_send(struct file_data *fd);
 /* Call it when capacity is free again, or when memory has run short. */
 void write_send_others(struct client_data *data);
-/* True while the buffer is full, for this file or for all. */
-bool write_must_wait(const struct file_data *fd);
-void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
-                     struct file_data *fd);
-/* True if the buffer is down to the size that it has during a pause. */
-bool write_buffer_is_small(const struct client_data *data);
+/* Takes the requests in flight back, and keeps their pieces. Their session must have ended. */
+void write_send_cancel(struct file_data *fd);
 void write_send_abandon(struct file_data *fd, int status);
 
-/* ---- unsynced.c ---- */
+/* ---- write_room.c ---- */
 
-/* The file gets a struct file_data. Its chunk states stop aging; the inode owns them. */
-struct chunk_states *unsynced_open(struct client_file *f);
-/* That struct goes. The states that wait for a sync begin to age. */
-void unsynced_close(struct client_file *f);
-/* True if a sync has work to do, although the file has no struct file_data. */
-bool unsynced_known(const struct client_file *f);
-/* True if a power cut has taken the state's writes, by its mark or by the present shard table. */
-bool unsynced_is_forgotten(const struct client *c, uint64_t inode, const struct chunk_state *state);
-void unsynced_of_others(struct file_data *fd); /* a sync begins: it is for their writes, too */
-void unsynced_release(struct client *c);
+/* True while the buffer is full, for this file or for all. */
+bool write_must_wait(const struct file_data *fd);
+/* True if it is full, and has not shrunk since a writer has given up on it. */
+bool write_is_stalled(const struct file_data *fd);
+/* Ends a write that is in the buffer, as soon as that is within its limits. */
+void write_room_wait(const struct data_call *call);
+void write_room_wake(struct client_data *data);
+/* Fails the file's waiting writers. */
+void write_room_abandon(struct file_data *fd, int status);
+/* A write or a sync of the file has succeeded. */
+void write_note_progress(struct file_data *fd);
+/* Call it when the file has kept more, or a flush has ended. Soon starts the flushes that are due.
+ */
+void write_room_note_kept(struct file_data *fd);
+/* Of client_data.room_timer. */
+void write_room_on_timer(void *data);
+/* True if the buffer is down to the size that it has during a pause. */
+bool write_buffer_is_small(const struct client_data *data);
 
 /* ---- flush.c ---- */
 
 /* Something ended: flushes whose data is acknowledged go on. */
 void flush_resume(struct file_data *fd);
-/* What was written from that offset on is lost. No flush commits it, and an append goes there. */
-void flush_end_file(struct file_data *fd, uint64_t end);
+/* The chunk has lost its unsynced growth, and nothing will send it again. The file ends before it:
+ * no flush commits it, and an append goes there. */
+void flush_take_back(struct file_data *fd, struct chunk_state *state);
+/* The file is stranded. Its flushes begin again, and wait for the resend. */
+void flush_rewind(struct file_data *fd);
+/* True if one of them still awaits a reply of the leader. */
+bool flush_is_at_leader(const struct file_data *fd);
+/* The bytes by which the client has let the file grow, and that are not committed. */
+uint64_t flush_owed_bytes(const struct client_file *f);
 void flush_abandon(struct file_data *fd, int status);
 /* The deadline of a flush: `timeout` after the last acknowledged write. Much data on a slow route
  * is no stall. */

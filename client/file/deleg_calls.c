@@ -9,6 +9,8 @@
 
 #include <unistd.h>
 
+#include "client/file/resend.h"
+
 #include "common/base/banned.h"
 
 static struct deleg_call deleg_call_of(const struct data_call *call)
@@ -120,6 +122,8 @@ uint8_t delegs_mode_needed(const struct client_file *f)
     uint8_t most = DELEG_MODE_NONE;
     if (!f || !f->data)
         return DELEG_MODE_NONE;
+    if (file_is_stranded(f))
+        return DELEG_MODE_WRITE;
     LIST_EACH_OF(const struct data_call, call, &f->data->waiting, node) {
         uint8_t mode = needs_none(call) ? DELEG_MODE_NONE : deleg_call_of(call).needs;
         most = mode > most ? mode : most;

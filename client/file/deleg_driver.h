@@ -18,6 +18,8 @@ bool delegs_are_sure(const struct client *c);
 void delegs_resume(struct client *c, uint64_t inode);
 /* True if the mount has WRITE, and no other mount has asked for the file. */
 bool delegs_is_alone(const struct client *c, uint64_t inode);
+/* True if the mount has WRITE in its present session, even if it is returning it. */
+bool delegs_can_write(const struct client *c, uint64_t inode);
 /* True if the delegation is being returned, and only the file's write-out is left, for which the
  * gate must be open. */
 bool delegs_awaits_gate(const struct client *c, uint64_t inode);

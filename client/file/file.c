@@ -282,47 +282,6 @@ int file_take_error(struct client_handle *h, bool is_sync)
     return is_news || unreported != 0 ? f->error : 0;
 }
 
-/* ---- all files ---- */
-
-struct write_out {
-    unsigned pending;
-    int status;
-    client_done_fn *done;
-    void *arg;
-};
-
-static void on_written_out(void *arg, int status)
-{
-    struct write_out *w = arg;
-    if (w->status == 0)
-        w->status = status;
-    if (--w->pending > 0)
-        return;
-    w->done(w->arg, w->status);
-    free(w);
-}
-
-/* Flushes the dirty files, and waits for the write-behind queue. The queue alone is not enough,
- * because metadata goes ahead of slow data. Files that are open for writing count only
- * `with_open`. */
-void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
-{
-    size_t count = 0;
-    struct client_file **files = xcalloc(c->inodes.file_count + 1, sizeof(struct client_file *));
-    struct write_out *w = xmalloc(sizeof *w);
-    LIST_EACH_OF(struct client_file, f, &c->inodes.files, node) {
-        if (f->dirty && (with_open || f->is_promised || !file_has_writer(f)))
-            files[count++] = file_hold(f); /* callbacks close files */
-    }
-    *w = (struct write_out){.pending = (unsigned)count + 1, .done = done, .arg = arg};
-    for (size_t i = 0; i < count; i++) {
-        file_data_flush(files[i], FLUSH_CLOSE, client_deadline(c), on_written_out, w);
-        file_drop(files[i]);
-    }
-    free(files);
-    client_sync(c, on_written_out, w);
-}
-
 /* ---- handles ---- */
 
 struct client_handle *file_handle_create(struct client_file *f, const struct client_caller *who,

@@ -80,6 +80,11 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
                 uint64_t end);
 /* Flushed and committed: nothing of it is only here any more. */
 void file_cleaned(struct client_file *f);
+/* For meta_call.passed_place, in the requests that prepare a resend (resend.h). */
+static inline const struct queued *file_passed_place(const struct client_file *f)
+{
+    return f->resend != RESEND_NONE ? f->place : NULL;
+}
 /* Tells the mount to invalidate the file's cached pages. */
 void file_discard_pages(struct client_file *f);
 
@@ -88,13 +93,11 @@ struct commit_slots {
     struct rec_chunk_slot *items; /* never NULL */
     unsigned count;
     unsigned added_count; /* the first ones are new; the others only update blocks and length */
-    struct rec_growth *unsynced; /* of some of them; never NULL */
-    unsigned unsynced_count;
     bool is_synced, sets_mark; /* as in meta_commit */
 };
 /* Sends meta_commit in the name of the file's last writer. It raises the size to size_min (0 =
  * unchanged), sets mtime_ns (INT64_MIN = the leader's time), and lists the chunks created or
- * written. Call it after all replicas have acknowledged the data. `slots` are borrowed for the
+ * written. Call it after all replicas have synced them. `slots` are borrowed for the
  * call. Keeps a reference to the file until `done`. */
 void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                  const struct commit_slots *slots, uint64_t deadline_ms, client_done_fn *done,
@@ -109,23 +112,19 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
 /* ---- data.c ---- */
 void client_data_create(struct client *c);  /* sets c->data */
 void client_data_destroy(struct client *c); /* no file is dirty any more */
-/* Call it when the leader has answered a keep-alive. Forgets writes that are flushed by now. */
-void unsynced_heard(struct client *c, const struct msg_session_alive_r *r);
-/* True if this client knows of writes to the file that may not be on the disks. */
-bool unsynced_has(const struct client *c, uint64_t inode);
-/* A map has come, with these fields of meta_open_r. Marks the writes that they show as lost. */
-void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut_generation);
+/* True if the file has writes that may not be on the disks, as far as this client knows. */
+bool file_may_be_unsynced(const struct client *c, uint64_t inode);
 /* The file goes: frees file->data (may be NULL). Never dirty. */
 void file_data_release(struct client_file *f);
+/* Each kind but the last syncs this client's writes, and then commits them. */
 enum flush_kind {
-    FLUSH_CLOSE,   /* commits what the chunkservers have acknowledged */
-    FLUSH_ORDERED, /* no program has asked for it. Syncs an open file's growth first (growth.c) */
-    FLUSH_RECALL,  /* the same, while another client waits for the file */
-    FLUSH_TIMED,   /* the same, by the file's timer. It may leave the file marked (mark.c) */
-    FLUSH_FSYNC,
-    FLUSH_PROGRAM_FSYNC, /* the same, but it may set, use and leave a mark */
+    FLUSH_CLOSE,
+    FLUSH_STEP, /* of a resize or a return, which a resend waits for: it ends with -ERR_ASK_AGAIN */
+    FLUSH_TIMED,         /* no program has asked for it. It may leave the file marked (mark.c) */
+    FLUSH_FSYNC,         /* these three also cover the writes of other mounts (unflushed.c) */
+    FLUSH_PROGRAM_FSYNC, /* it may set, use and leave a mark */
     FLUSH_FDATASYNC,
-    FLUSH_DRAIN, /* only waits until the chunkservers have acknowledged all writes */
+    FLUSH_DRAIN, /* a step that only waits until the chunkservers have acknowledged all writes */
 };
 /* client_flush without a handle. `done` gets the status of this flush; file_fail also keeps errors.
  * Takes its own reference to the file. */
@@ -139,7 +138,7 @@ void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back);
 /* A `done` for a flush that no caller waits for (file.c). file_fail keeps an error, or client_close
  * reports it. */
 void flush_nobody_waits(void *arg, int status);
-/* The session is lost: unflushed data is dropped (the caller has set the error), requests in flight
+/* Drops the unflushed data (the caller has set the error). Requests in flight
  * are abandoned, waiting callbacks end with `status`, the file is clean. */
 void file_data_abandon(struct client_file *f, int status);
 /* A change of its contents is under way or waits. */
@@ -155,8 +154,6 @@ void file_data_truncate(struct client_file *f, const struct client_caller *who, 
 /* ---- mark.c ---- */
 /* True if the leader may have a mark of this client on the file. The file is dirty then. */
 bool mark_may_exist(const struct client_file *f);
-/* True if the file is dirty only for its mark, so that the end of the session loses no data. */
-bool mark_covers_all(const struct client_file *f);
 /* True if the file is marked, and all its writes are committed: the leader's attributes hold. */
 bool mark_is_idle(const struct client_file *f);
 

@@ -7,14 +7,12 @@
  * 2. QUEUED: it waits until it is the file's first flush. Only that one goes further.
  * 3. SYNC: it makes chunks stable on the chunkservers' disks (start_syncs, flush_sync.c).
  * 4. COMMIT: it gives the leader the size, the time and the new chunks (commit).
- * 5. It ends (finish). The file is clean if all is committed, and no write came after stage 1.
+ * 5. It ends (finish), and frees the kept pieces that it has made durable. The file is clean if all
+ *    is committed, and no write came after stage 1.
  *
- * The kind of the flush decides what stage 3 does:
- * - CLOSE skips it, and so may commit an unflushed tail.
- * - DRAIN skips it, and stage 4 as well.
- * - ORDERED syncs only the chunks that have grown, so that an open file gets no such tail (D36).
- * - FSYNC and FDATASYNC sync all unsynced chunks. After a pure overwrite, FSYNC runs stages 3 and 4
- *   in parallel, and FDATASYNC omits stage 4. So does FSYNC while the file has a mark (mark.c).
+ * DRAIN skips stages 3 and 4. After a pure overwrite they run in parallel, and FDATASYNC omits
+ * stage 4. So does FSYNC while the file has a mark (mark.c). If the file is stranded (resend.c),
+ * its flushes return to stage 1.
  *
  * A flush can fail in two ways. If it is `late`, a stage has timed out: nothing is dropped, and the
  * next flush tries again (B14). Any other failure loses data, and is kept as the file's error
@@ -29,13 +27,13 @@
 
 #include "client/core/clock.h"
 #include "client/core/kept.h"
-#include "client/core/loss_bits.h"
 #include "client/core/queue.h"
 #include "client/core/tail.h"
 #include "client/file/attr.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/flush.h"
 #include "client/file/map_load.h"
+#include "client/file/resend.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 
@@ -44,9 +42,8 @@
 enum {
     SYNCS_MAX = 16,              /* chunk syncs under way per file */
     SYNCS_LAST_PIECES_MAX = 256, /* for more, one round trip is not worth the search for the last */
-    LATE_MS = 50,      /* a flush times out after its writes, so that it reports their error */
-    LAST_MS = 1000,    /* the least time for a commit, even if failed writes have used it all */
-    RECALL_MS = 10000, /* for a sync that a recall waits for: the leader's patience is 30 s (L18) */
+    LATE_MS = 50,   /* a flush times out after its writes, so that it reports their error */
+    LAST_MS = 1000, /* the least time for a commit, even if failed writes have used it all */
 };
 
 static void advance(struct file_data *fd);
@@ -69,11 +66,76 @@ static void flush_end(struct flush *flush, int status)
     flush_free(flush);
 }
 
+/* ---- a stranded file ---- */
+
+static void rewind_flush(struct flush *flush)
+{
+    struct file_data *fd = flush->fd;
+    fd->flushes_of_data -= flush->stage == FLUSH_DATA;
+    if (flush->kind == FLUSH_STEP || flush->kind == FLUSH_DRAIN) {
+        flush_end(flush, -ERR_ASK_AGAIN);
+        return;
+    }
+    free(flush->todo);
+    commit_slots_release(&flush->slots);
+    flush->todo = NULL;
+    flush->slots = (struct commit_slots){0};
+    flush->todo_count = flush->todo_next = 0;
+    flush->is_void = flush->has_committed = flush->has_renewed = flush->stays_dirty = false;
+    flush->late = 0;
+    flush->stage = FLUSH_DATA;
+    fd->flushes_of_data++;
+    loop_timer_start_at_ms(&flush->timer, flush_deadline(fd, flush->deadline_ms) + LATE_MS);
+}
+
+/* Takes the flushes one by one from the file, because the end of a step may start another. */
+void flush_rewind(struct file_data *fd)
+{
+    struct list all;
+    list_take_all(&all, &fd->flushes);
+    LIST_EACH_OF(struct flush, flush, &all, node)
+        flush_cancel_syncs(flush);
+    while (!list_empty(&all)) {
+        struct flush *flush = CONTAINER_OF(all.next, struct flush, node);
+        list_remove(&flush->node);
+        list_append(&fd->flushes, &flush->node);
+        if (flush->stage == FLUSH_COMMIT)
+            flush->is_void = true;
+        else
+            rewind_flush(flush);
+    }
+}
+
+bool flush_is_at_leader(const struct file_data *fd)
+{
+    LIST_EACH_OF(const struct flush, flush, &fd->flushes, node)
+        if (flush->stage == FLUSH_COMMIT)
+            return true;
+    return false;
+}
+
+/* The first step at each reply of the leader. True if the reply no longer matters. */
+static bool is_outdated(struct flush *flush)
+{
+    if (flush->abandoned) {
+        flush_free(flush);
+        return true;
+    }
+    if (!flush->is_void)
+        return false;
+    struct file_data *fd = flush->fd;
+    struct client_file *f = file_hold(flush->f);
+    rewind_flush(flush);
+    resend_resume(fd);
+    file_drop(f);
+    return true;
+}
+
 /* ---- commit ---- */
 
 static bool has_made_chunks(const struct file_data *fd)
 {
-    CHUNK_STATES_EACH(state, fd->chunks)
+    CHUNK_STATES_EACH(state, &fd->chunks)
         if (state->made)
             return true;
     return false;
@@ -94,10 +156,8 @@ static void on_renewed(void *arg, int status, const struct wire_attr *attr)
 {
     struct flush *flush = arg;
     (void)attr;
-    if (flush->abandoned) {
-        flush_free(flush);
+    if (is_outdated(flush))
         return;
-    }
     if (status == -ERR_ASK_AGAIN) {
         renew(flush);
         return;
@@ -126,10 +186,8 @@ static void renew(struct flush *flush)
 static void on_unmarked(void *arg, int status)
 {
     struct flush *flush = arg;
-    if (flush->abandoned) {
-        flush_free(flush);
+    if (is_outdated(flush))
         return;
-    }
     if (is_put_off(status))
         flush->late = status;
     else
@@ -154,9 +212,7 @@ static bool has_committed_all(const struct flush *flush)
 static void on_cut_seen(void *arg, int)
 {
     struct flush *flush = arg;
-    if (flush->abandoned)
-        flush_free(flush);
-    else
+    if (!is_outdated(flush))
         finish(flush);
 }
 
@@ -176,6 +232,12 @@ static bool must_see_cut(const struct flush *flush)
 static void finish(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
+    if (!flush->late && flush->kind != FLUSH_DRAIN) {
+        /* P1: these bytes are on the disks, and the leader has all that is needed to read them. */
+        CHECK(!file_is_stranded(flush->f) && flush->todo && flush->todo_next == flush->todo_count);
+        CHECK(fd->committed_count == flush->write_count || flush->stays_dirty);
+        write_buf_release(fd, flush->write_count);
+    }
     if (must_see_cut(flush)) {
         flush->has_refreshed = true;
         flush->stage = FLUSH_COMMIT;
@@ -186,7 +248,6 @@ static void finish(struct flush *flush)
     bool is_last = has_committed_all(flush) && !mark_stays(flush);
     CHECK(fd->flushes.next == &flush->node && flush->sync_count == 0);
     CHECK(flush->late || flush->todo_next == flush->todo_count);
-    CHECK(!is_fsync(flush->kind) || flush->todo); /* it has passed the stage SYNC */
     if (is_last && !flush->has_renewed && delegs_is_unclean(flush->f->c, flush->f->inode) &&
         !has_made_chunks(fd)) {
         renew(flush);
@@ -201,16 +262,18 @@ static void finish(struct flush *flush)
     bool failed = f->error_count != flush->errors_before;
     uint64_t abandons = fd->abandons;
     CHECK(!is_last || fd->committed_count == fd->write_count);
-    CHECK(!is_last || (fd->request_count == 0 && fd->buffered_bytes == 0));
+    CHECK(!is_last || fd->windows.count == 0);
     if (is_last)
         file_data_clean(fd);
-    else if (!f->dirty)
-        keep_inode(f->c, f->inode); /* its chunks are synced */
-    if (is_fsync(flush->kind) && !failed && !flush->late)
-        loss_bits_clear_maybe_lost(f->c, f->inode);
+    chunk_states_tidy(&fd->chunks);
+    list_remove(&flush->node);
+    if (!flush->late) /* else the file's timer tries again */
+        write_room_note_kept(fd);
     flush_end(flush, failed ? f->error : flush->late);
-    if (f->data == fd && fd->abandons == abandons)
+    if (fd->abandons == abandons)
         advance(fd);
+    if (!f->c->closing)
+        write_room_wake(f->c->data);
     file_drop(f);
 }
 
@@ -227,10 +290,8 @@ static void on_committed(void *arg, int status)
 {
     struct flush *flush = arg;
     struct file_data *fd = flush->fd;
-    if (flush->abandoned) {
-        flush_free(flush);
+    if (is_outdated(flush))
         return;
-    }
     CHECK(flush->stage == FLUSH_COMMIT && !flush->has_committed);
     if (is_put_off(status)) {
         flush->late = status;
@@ -249,7 +310,7 @@ static void on_committed(void *arg, int status)
         const struct rec_chunk_slot *slot = &flush->slots.items[i];
         /* Unless the commit is void, the next one names the chunk again (`blocks_new`). Otherwise
          * later writes to the chunk would be lost together with this commit (P1). */
-        struct chunk_state *state = chunk_state_get(fd->chunks, slot->index);
+        struct chunk_state *state = chunk_state_get(&fd->chunks, slot->index);
         CHECK(!is_void || !state->made); /* or the next write would go to a refused chunk */
         if (status == 0 && state->generation == slot->generation)
             state->made = false;
@@ -260,12 +321,12 @@ static void on_committed(void *arg, int status)
             state->blocks_new = true;
     }
     mark_note_commit(fd, status);
+    fd->is_commit_open = is_late(status);
     if (!is_put_off(status))
         fd->committed_count = flush->write_count;
     if (status == 0) {
         flush->f->blocks_told = flush->blocks_written;
         flush->f->growth_told = flush->growth;
-        unflushed_committed(fd, &flush->slots);
     }
     if (status == 0 && flush->slots.is_synced)
         note_leader_knows_sync(flush);
@@ -285,10 +346,8 @@ static bool has_synced_all(const struct flush *flush)
 static void on_told_synced(void *arg, int status)
 {
     struct flush *flush = arg;
-    if (flush->abandoned) {
-        flush_free(flush);
+    if (is_outdated(flush))
         return;
-    }
     if (is_put_off(status))
         flush->late = status;
     else if (status != 0)
@@ -328,14 +387,6 @@ static bool needs_no_commit(const struct flush *flush)
     return flush->kind == FLUSH_FDATASYNC && flush_is_overwrite(flush) && !flush->fd->is_commit_due;
 }
 
-static bool is_recalled(const struct file_data *fd)
-{
-    LIST_EACH(node, &fd->flushes)
-        if (CONTAINER_OF(node, struct flush, node)->is_for_recall)
-            return true;
-    return false;
-}
-
 /* True if the leader has answered recently enough for the client's leases to be valid. */
 static bool has_leader(const struct flush *flush)
 {
@@ -350,29 +401,18 @@ static bool defers_commit(const struct flush *flush)
     return has_news && mark_may_defer(flush) && flush_is_overwrite(flush) && has_leader(flush);
 }
 
-/* D36: growth whose sync has timed out is not committed, because its chunkservers may have lost
- * power. The exception is a close or a recall, which cannot wait for them. But if the leader is
- * silent too, a commit would help neither, and could arrive at any time. */
-static bool must_not_commit(const struct flush *flush)
-{
-    bool is_awaited = flush->kind == FLUSH_CLOSE || is_recalled(flush->fd);
-    return flush->late && !(is_awaited && has_leader(flush)) && growth_bytes(flush->fd) > 0;
-}
-
-/* Stage 4. If it must leave growth uncommitted, `is_sync_late` makes the next flush sync first,
- * even a close. */
+/* Stage 4. D36: after a sync that has timed out, nothing is committed. */
 static void commit(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
     CHECK(fd->flushes.next == &flush->node && !flush->has_committed);
     CHECK(flush->stage == FLUSH_QUEUED || flush->stage == FLUSH_SYNC);
-    CHECK(flush->sync_count == 0 || (flush->kind == FLUSH_FSYNC && !has_made_chunks(fd))); /* P1 */
+    CHECK(flush->sync_count == 0 || !has_made_chunks(fd)); /* P1 */
     loop_timer_stop(&flush->timer);
-    fd->is_sync_late = must_not_commit(flush);
     bool is_deferred = flush->sync_count == 0 && defers_commit(flush);
     if (is_deferred)
         mark_defer(flush);
-    flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush) || is_deferred;
+    flush->stays_dirty = flush->late || needs_no_commit(flush) || is_deferred;
     if (flush->stays_dirty) {
         finish_uncommitted(flush);
         return;
@@ -380,12 +420,7 @@ static void commit(struct flush *flush)
     bool has_news = flush->write_count != fd->committed_count;
     flush->stage = FLUSH_COMMIT;
     fd->is_commit_due = false;
-    growth_committed(fd, flush->size > flush->f->attr.size ? flush->size : flush->f->attr.size);
-    unsigned wanted = SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u);
-    /* Later writes may have created chunks beyond this flush's size. Leave those out. */
-    if (fd->write_count != flush->write_count)
-        wanted |= SLOTS_EARLIER;
-    flush->slots = commit_slots_take(fd, wanted);
+    flush->slots = commit_slots_take(fd, SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u));
     if (!has_news && flush->slots.count == 0) {
         finish_uncommitted(flush);
         return;
@@ -393,32 +428,53 @@ static void commit(struct flush *flush)
     flush->slots.is_synced = has_synced_all(flush);
     CHECK(!flush->slots.is_synced || flush->todo_next == flush->todo_count);
     mark_prepare_commit(flush);
+    /* A rename that is queued behind the place relies on all of the file. So after a loss, leaving
+     * the place takes the rename back (D63), and the commit goes out alone. */
+    if (queue_is_needed(flush->f->place) && flush->f->error_count != flush->errors_before)
+        queue_leave(flush->f->c, flush->f->place);
     if (flush->f->place)
         fd->queued_count = flush->write_count;
+    fd->is_commit_open = true;
     file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots, leader_deadline(flush),
                 on_committed, flush);
 }
 
 /* ---- sync ---- */
 
-/* The data from `end` on is lost. Lowers the file's size and that of each flush, so that no commit
- * includes the lost range. */
-void flush_end_file(struct file_data *fd, uint64_t end)
+/* The data from `end` on is lost. Lowers the file's size, so that no later flush
+ * commits the lost range. The servers may still have bytes there, so the file is unclean. */
+static void end_file(struct file_data *fd, uint64_t end)
 {
-    if (fd->f->dirty_end > end)
-        fd->f->dirty_end = end;
-    LIST_EACH_OF(struct flush, flush, &fd->flushes, node) {
-        flush->size = flush->size < end ? flush->size : end;
-    }
+    struct client_file *f = fd->f;
+    if (f->dirty_end > end && f->dirty_end > f->attr.size)
+        delegs_set_unclean(f->c, f->inode, true);
+    if (f->dirty_end > end)
+        f->dirty_end = end;
+    write_buf_cut_kept(fd, file_size(f));
+    tail_drop(f->c, f->inode);
+}
+
+void flush_take_back(struct file_data *fd, struct chunk_state *state)
+{
+    uint64_t start = (uint64_t)state->index * CHUNK_SIZE;
+    delegs_set_unclean(fd->f->c, fd->f->inode, true);
+    if (state->made)
+        state->unsynced_epoch = 0;
+    else if (state->has_grown)
+        chunk_map_shorten(file_map(fd->f), state->index, state->synced_length);
+    chunk_state_unmake(fd, state); /* the next write creates it again */
+    state->has_grown = false;
+    end_file(fd, start);
+    LIST_EACH_OF(struct flush, flush, &fd->flushes, node)
+        flush->size = flush->size < start ? flush->size : start;
 }
 
 /* True if the commit may run in parallel with the syncs. The disks of chunkservers and metaservers
  * then work at the same time. */
 static bool may_commit_early(const struct flush *flush)
 {
-    return flush->kind == FLUSH_FSYNC && flush_is_overwrite(flush) &&
-           growth_bytes(flush->fd) == 0 && flush->write_count != flush->fd->committed_count &&
-           flush->unflushed_news == 0;
+    return flush->kind != FLUSH_FDATASYNC && flush_is_overwrite(flush) && !flush->f->place &&
+           flush->write_count != flush->fd->committed_count && flush->unflushed_news == 0;
 }
 
 void flush_sync_more(struct flush *flush)
@@ -433,23 +489,6 @@ void flush_sync_more(struct flush *flush)
         commit(flush);
 }
 
-/* The syncs of a flush that is no fsync have taken RECALL_MS. If a recall waits, the flush gives
- * them up: a longer wait would cost the session, with all its locks and unsent data. Without a
- * leader it keeps waiting, because it could commit nothing. A close promises no sync, so it does
- * not fail. */
-static void on_sync_slow(struct flush *flush)
-{
-    if (!is_recalled(flush->fd) || !has_leader(flush)) {
-        loop_timer_start_ms(&flush->timer, RECALL_MS);
-        return;
-    }
-    flush_cancel_syncs(flush);
-    flush->todo_next = flush->todo_count;
-    if (flush->kind != FLUSH_CLOSE)
-        flush->late = -ERR_TIMEOUT;
-    commit(flush);
-}
-
 /* Stage 3. It notes what the syncs will cover, and lists their chunks in `todo`. An fsync also
  * covers chunks that other mounts may have left unsynced. */
 static void start_syncs(struct flush *flush)
@@ -460,12 +499,10 @@ static void start_syncs(struct flush *flush)
     flush->generation = file_map(fd->f)->generation;
     flush->version = flush->f->attr.version;
     if (is_fsync(flush->kind))
-        unsynced_of_others(fd);
-    else
-        loop_timer_start_ms(&flush->timer, RECALL_MS);
-    flush->todo = xcalloc(fd->chunks->count + 1, sizeof *flush->todo);
-    CHUNK_STATES_EACH(state, fd->chunks)
-        if (state->unsynced && (state->is_growing || is_fsync(flush->kind)))
+        unflushed_cover(fd);
+    flush->todo = xcalloc(fd->chunks.count + 1, sizeof *flush->todo);
+    CHUNK_STATES_EACH(state, &fd->chunks)
+        if (state->unsynced_epoch != 0)
             flush->todo[flush->todo_count++] = state->index;
     flush_sync_more(flush);
 }
@@ -484,29 +521,22 @@ static void advance(struct file_data *fd)
     if (first->kind == FLUSH_DRAIN) {
         first->stays_dirty = true;
         finish(first);
-    } else if (first->kind != FLUSH_CLOSE || fd->is_sync_late) {
-        start_syncs(first);
     } else {
-        commit(first);
+        start_syncs(first);
     }
 }
 
 /* Ends stage 1 for all flushes, if no write is buffered or in flight any more. */
 void flush_resume(struct file_data *fd)
 {
-    if (fd->piece_count != 0 || fd->flushes_of_data == 0)
+    if (fd->piece_count != 0 || fd->flushes_of_data == 0 || file_is_stranded(fd->f))
         return;
     fd->flushes_of_data = 0;
     CHECK(fd->request_count == 0 && fd->flying_bytes == 0 && list_empty(&fd->windows_unsent));
     /* `fail_floor` is the lowest offset of a failed write. Uncommitted growth ends there, or the
-     * lost bytes would read as zeros. Writes beyond it may have succeeded, so the file is unclean.
-     * Writes from now on are not affected. */
-    if (fd->fail_floor < fd->f->dirty_end) {
-        if (fd->f->dirty_end > fd->f->attr.size)
-            delegs_set_unclean(fd->f->c, fd->f->inode, true);
-        fd->f->dirty_end = fd->fail_floor;
-        tail_drop(fd->f->c, fd->f->inode);
-    }
+     * lost bytes would read as zeros. Writes from now on are not affected. */
+    if (fd->fail_floor < fd->f->dirty_end)
+        end_file(fd, fd->fail_floor);
     fd->fail_floor = UINT64_MAX;
     LIST_EACH_OF(struct flush, flush, &fd->flushes, node) {
         if (flush->stage != FLUSH_DATA)
@@ -541,10 +571,6 @@ static void on_late(void *arg)
 {
     struct flush *flush = arg;
     struct file_data *fd = flush->fd;
-    if (flush->stage == FLUSH_SYNC) {
-        on_sync_slow(flush);
-        return;
-    }
     CHECK(flush->stage == FLUSH_QUEUED || (flush->stage == FLUSH_DATA && fd->flushes_of_data > 0));
     bool is_data = flush->stage == FLUSH_DATA;
     uint64_t deadline_ms = flush_deadline(fd, flush->deadline_ms);
@@ -571,27 +597,9 @@ static void on_late(void *arg)
     file_drop(f);
 }
 
-/* True if the buffered writes should carry the flush's sync. A small overwrite can then go through
- * the journal, so that no power cut can tear it. */
-static bool syncs_with_writes(const struct flush *flush)
-{
-    const struct client_file *f = flush->f;
-    if (flush->kind == FLUSH_ORDERED)
-        return f->dirty_end > f->attr.size && write_buf_is_one_run(flush->fd);
-    return flush->kind == FLUSH_FSYNC || flush->kind == FLUSH_FDATASYNC;
-}
-
-/* The kind that decides on the stages. ORDERED, RECALL and TIMED work like a CLOSE if the file has
- * no writer, or has grown too much to wait for a sync. */
-static enum flush_kind basic_kind(const struct file_data *fd, enum flush_kind kind)
-{
-    if (kind == FLUSH_ORDERED || kind == FLUSH_RECALL || kind == FLUSH_TIMED)
-        return file_has_writer(fd->f) && growth_is_ordered(fd) ? FLUSH_ORDERED : FLUSH_CLOSE;
-    return kind == FLUSH_PROGRAM_FSYNC ? FLUSH_FSYNC : kind;
-}
-
 /* Starts a flush, and keeps a reference to the file until `done`. The last write to each chunk
- * may carry that chunk's sync, which saves a round trip (`syncs_last`). */
+ * carries that chunk's sync (`syncs_last`). That saves a round trip, and a small overwrite can then
+ * go through the journal, so that no power cut can tear it. */
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg)
 {
@@ -600,8 +608,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     *flush = (struct flush){
         .fd = fd,
         .f = file_hold(f),
-        .kind = basic_kind(fd, kind),
-        .is_for_recall = kind == FLUSH_RECALL,
+        .kind = kind == FLUSH_PROGRAM_FSYNC ? FLUSH_FSYNC : kind,
         .may_leave_mark = kind == FLUSH_TIMED || kind == FLUSH_PROGRAM_FSYNC,
         .deadline_ms = deadline_ms,
         .errors_before = f->error_count,
@@ -617,8 +624,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     fd->flushes_of_data++;
     if (fd->piece_count != 0) {
         fd->push = true;
-        fd->syncs_last = syncs_with_writes(flush) && fd->piece_count <= SYNCS_LAST_PIECES_MAX;
-        flush->is_one_write = fd->syncs_last && write_buf_is_one_run(fd) && fd->chunks->count == 0;
+        fd->syncs_last = kind != FLUSH_DRAIN && fd->piece_count <= SYNCS_LAST_PIECES_MAX;
         write_send(fd);
     }
     flush_resume(fd);
@@ -643,32 +649,24 @@ void flush_abandon(struct file_data *fd, int status)
 /* ---- a rename behind the sync of a close ---- */
 
 /* True if a rename may be queued behind the close of this file, without waiting for its sync. That
- * needs a synced commit in the write-behind queue, or a place for one. A place is enough only if
- * the file is one synced write: the mount has its bytes until they are on the disks, so no power
- * cut can make that flush fail. */
+ * needs its commit in the write-behind queue, or a place for it. */
 bool flush_is_queued(const struct client_file *f)
 {
     const struct file_data *fd = f->data;
     if (!fd || !f->is_promised || list_empty(&fd->flushes) || !list_empty(&fd->waiting) ||
-        !list_empty(&fd->resizes))
+        !list_empty(&fd->resizes) || file_is_stranded(f))
         return false;
-    const struct flush *first = CONTAINER_OF(fd->flushes.next, struct flush, node);
     if (f->place)
-        return first->is_one_write && is_fsync(first->kind) && !queue_is_slow(f->c) &&
-               !queue_is_needed(f->place);
-    return first->slots.is_synced && fd->queued_count == fd->write_count;
+        return !queue_is_slow(f->c) && !queue_is_needed(f->place);
+    return fd->queued_count == fd->write_count;
 }
 
-/* Call it after queueing such a rename. The flush loses its deadline, and the queue takes the
- * rename back if the synced commit does not come (D63). */
+/* Call it after queueing such a rename. The queue takes it back if the commit does not come (D63).
+ */
 void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back)
 {
-    if (!f->place)
-        return;
-    struct flush *first = CONTAINER_OF(f->data->flushes.next, struct flush, node);
-    first->deadline_ms = queue_deadline();
-    loop_timer_stop(&first->timer);
-    queue_need(f->c, f->place, take_back);
+    if (f->place)
+        queue_need(f->c, f->place, take_back);
 }
 
 /* ---- growth that the leader does not know ---- */
@@ -679,7 +677,7 @@ void flush_dirty(struct client_file *f)
 {
     struct file_data *fd = f->data;
     if (f->dirty && list_empty(&fd->flushes) && list_empty(&fd->resizes))
-        flush_start(fd, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
+        flush_start(fd, FLUSH_TIMED, client_deadline(f->c), flush_nobody_waits, NULL);
 }
 
 /* The same, but only if writes have raised the size since the last commit. */
@@ -687,4 +685,13 @@ void flush_growth(struct client_file *f)
 {
     if (f->growth != f->growth_told)
         flush_dirty(f);
+}
+
+uint64_t flush_owed_bytes(const struct client_file *f)
+{
+    uint64_t bytes = f->growth - f->growth_told;
+    if (f->data)
+        LIST_EACH(node, &f->data->resizes)
+            bytes += CONTAINER_OF(node, struct resize, node)->growth;
+    return bytes;
 }

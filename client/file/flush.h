@@ -13,9 +13,8 @@ struct flush {
     enum flush_stage stage;
     enum flush_kind kind;
     bool abandoned;
-    bool is_for_recall;
+    bool is_void;        /* the file was stranded while the leader had a request: it begins again */
     bool may_leave_mark; /* its caller does not need a clean file */
-    bool is_one_write;   /* all of the file goes out in one request, with SYNC */
     bool has_renewed, has_refreshed;
     bool has_committed; /* the commit has its reply */
     bool stays_dirty;   /* it has left the commit to the next one */

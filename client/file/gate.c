@@ -18,8 +18,9 @@
  * while later calls wait. The write then passes all steps, and enters the buffer.
  *
  * A file is *unclean* if its chunks may have bytes beyond its end. A delegation was *lost* if its
- * session has ended. The steps then start no renewal, copy or zeroing, and check_loss fails the
- * call. */
+ * session has ended. The steps then start no renewal, copy or zeroing, and neither do they for a
+ * stranded file. A write only enters the buffer, and resend.c prepares the chunks for all of it. A
+ * resize waits for that, or fails under a lost delegation. */
 #include "client/file/data.h"
 
 #include <stdlib.h>
@@ -27,6 +28,7 @@
 #include "client/core/tail.h"
 #include "client/file/credit.h"
 #include "client/file/deleg_driver.h"
+#include "client/file/resend.h"
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
@@ -38,12 +40,21 @@ enum {
     RETRY_MS = 10, /* as often as credit.c may ask the leader */
 };
 
+/* The flushes of a stranded file hold no write, because the return of its delegation may wait for
+ * one, and they wait for that return. */
+static bool is_held_up(const struct file_data *fd, enum call_kind kind)
+{
+    if (fd->gate_closed)
+        return true;
+    if (file_is_stranded(fd->f))
+        return kind == CALL_RESIZE && fd->f->resend == RESEND_DUE;
+    return fd->flushes_of_data != 0 && (kind == CALL_WRITE || kind == CALL_RESIZE);
+}
+
 /* True if a new call of this kind would wait for other calls. */
 bool gate_must_wait(const struct file_data *fd, enum call_kind kind)
 {
-    if (fd->gate_closed || !list_empty(&fd->waiting))
-        return true;
-    return fd->flushes_of_data != 0 && (kind == CALL_WRITE || kind == CALL_RESIZE);
+    return !list_empty(&fd->waiting) || is_held_up(fd, kind);
 }
 
 /* Ends the call with an error, through the callback of its kind. */
@@ -76,8 +87,19 @@ static void on_step_ended(void *arg, int status)
     if (list_empty(&fd->waiting))
         return;
     struct data_call *call = CONTAINER_OF(fd->waiting.next, struct data_call, node);
-    if (call->progress.step)
+    bool is_late = status != 0 && err_retry(status) == RETRY_LATER;
+    bool starts_again = (status == -ERR_ASK_AGAIN && call->kind == CALL_WRITE) ||
+                        (is_late && call->is_writeback); /* which no program would repeat */
+    if (call->progress.step && starts_again)
+        call->progress = (struct gate_progress){0};
+    else if (call->progress.step)
         call->progress.status = status;
+}
+
+/* True if the steps may change the file for this call. */
+static bool may_prepare(const struct client_file *f)
+{
+    return !delegs_was_lost(f->c, f->inode) && !file_is_stranded(f);
 }
 
 static void start_resize_for(const struct data_call *call, struct resize *take_resize)
@@ -101,7 +123,7 @@ static int check_generation(const struct data_call *call)
     const struct client_file *f = call->f;
     if (is_truncate(call) && call->resize->size <= file_size(f) && !f->may_lack_slots)
         return 0;
-    return delegs_is_unclean(f->c, f->inode) && !delegs_was_lost(f->c, f->inode) ? GATE_WAIT : 0;
+    return delegs_is_unclean(f->c, f->inode) && may_prepare(f) ? GATE_WAIT : 0;
 }
 
 static void renew_generation(const struct data_call *call)
@@ -142,9 +164,7 @@ static int check_epoch(const struct data_call *call)
     const struct client_file *f = call->f;
     if (is_truncate(call) && call->resize->size == 0)
         return 0;
-    return f->owner->writable_epoch < f->c->pause.snapshot_epoch && !delegs_was_lost(f->c, f->inode)
-               ? GATE_WAIT
-               : 0;
+    return f->owner->writable_epoch < f->c->pause.snapshot_epoch && may_prepare(f) ? GATE_WAIT : 0;
 }
 
 /* The chunk map must be complete. A truncate by name has no map yet. After a truncate, clone or
@@ -152,7 +172,9 @@ static int check_epoch(const struct data_call *call)
  * outcome of that request, so a new map is right. */
 static int check_map(const struct data_call *call)
 {
-    return chunk_map_is_loaded(file_map(call->f)) && !call->f->may_lack_slots ? 0 : GATE_WAIT;
+    const struct client_file *f = call->f;
+    bool is_known = chunk_map_is_loaded(file_map(f)) && !f->may_lack_slots;
+    return is_known || file_is_stranded(f) ? 0 : GATE_WAIT;
 }
 
 static void load_map(const struct data_call *call)
@@ -182,8 +204,7 @@ static bool meets_frozen(const struct data_call *call, uint32_t *ret_index)
 static int check_frozen(const struct data_call *call)
 {
     uint32_t index;
-    return meets_frozen(call, &index) && !delegs_was_lost(call->f->c, call->f->inode) ? GATE_WAIT
-                                                                                      : 0;
+    return meets_frozen(call, &index) && may_prepare(call->f) ? GATE_WAIT : 0;
 }
 
 static void start_cow(const struct data_call *call)
@@ -218,8 +239,7 @@ static int check_gap(const struct data_call *call)
     const struct client_file *f = call->f;
     if (call->kind != CALL_WRITE || call->append || call->is_writeback)
         return 0;
-    return !delegs_was_lost(f->c, f->inode) && resize_meets_old_bytes(f, call->offset) ? GATE_WAIT
-                                                                                       : 0;
+    return may_prepare(f) && resize_meets_old_bytes(f, call->offset) ? GATE_WAIT : 0;
 }
 
 static void zero_gap(const struct data_call *call)
@@ -239,11 +259,12 @@ static bool hides_loss(const struct data_call *call)
 }
 
 /* A change fails if its delegation was lost, because other mounts may have written newer data since
- * (L16). It also fails if it would hide a loss. */
+ * (L16), unless it is a write that can wait for the proof that none has. It also fails if it would
+ * hide a loss. */
 static int check_loss(const struct data_call *call)
 {
     const struct client_file *f = call->f;
-    if (delegs_was_lost(f->c, f->inode))
+    if (delegs_was_lost(f->c, f->inode) && !(call->kind == CALL_WRITE && resend_has_base(f)))
         return -ERR_IO;
     if (hides_loss(call))
         return f->error;
@@ -325,7 +346,7 @@ static int wait_for(const struct data_call *call, const struct gate_step *step)
     struct file_data *fd = call->f->data;
     struct client *c = call->f->c;
     uint64_t give_up_ms = call->progress.give_up_ms;
-    if (!step->start && give_up_ms != 0 && loop_now_ms() >= give_up_ms)
+    if (!step->start && !call->is_writeback && give_up_ms != 0 && loop_now_ms() >= give_up_ms)
         return -ERR_TIMEOUT;
     struct data_call *copy = xmalloc(sizeof *copy);
     *copy = *call;
@@ -418,8 +439,6 @@ static void run_call(struct data_call *call)
         refuse(call, status);
     if (status != 0)
         return;
-    if (call->kind == CALL_WRITE || call->kind == CALL_RESIZE)
-        rewrite_note(call->f);
     switch (call->kind) {
     case CALL_READ:
         if (delegs_must_read_again(call))
@@ -451,7 +470,7 @@ static void run_call(struct data_call *call)
 
 static bool may_overtake(const struct file_data *fd, const struct data_call *call)
 {
-    return !fd->gate_closed && fd->flushes_of_data == 0 && delegs_overtakes(call);
+    return !is_held_up(fd, CALL_WRITE) && delegs_overtakes(call);
 }
 
 /* These calls change nothing, so they can simply time out while they wait. */
@@ -516,18 +535,13 @@ static void run_waiting(struct data_call *call)
     free(call);
 }
 
-static bool is_held_up(const struct file_data *fd, const struct data_call *call)
-{
-    return fd->gate_closed ||
-           (fd->flushes_of_data != 0 && (call->kind == CALL_WRITE || call->kind == CALL_RESIZE));
-}
-
 /* Calls run in order, except those that may overtake (delegs_overtakes). */
 static struct data_call *next_call(const struct file_data *fd)
 {
     bool is_first = true;
     LIST_EACH_OF(struct data_call, call, &fd->waiting, node) {
-        if (!is_held_up(fd, call) && (is_first || delegs_overtakes(call)) && delegs_may_run(call))
+        if (!is_held_up(fd, call->kind) && (is_first || delegs_overtakes(call)) &&
+            delegs_may_run(call))
             return call;
         is_first = false;
     }
@@ -538,6 +552,7 @@ static struct data_call *next_call(const struct file_data *fd)
 void gate_resume(struct file_data *fd)
 {
     struct client_file *f = file_hold(fd->f);
+    resend_resume(fd);
     for (struct data_call *call; (call = next_call(fd)) != NULL;)
         run_waiting(call);
     file_drop(f);
@@ -553,7 +568,7 @@ void gate_run(struct file_data *fd, uint8_t mode)
     while (!list_empty(&all)) {
         struct data_call *call = CONTAINER_OF(all.next, struct data_call, node);
         bool writes = call->kind != CALL_READ && call->kind != CALL_SIZE;
-        if (is_held_up(fd, call) || (writes && mode != DELEG_MODE_WRITE)) {
+        if (is_held_up(fd, call->kind) || (writes && mode != DELEG_MODE_WRITE)) {
             list_remove(&call->node);
             list_append(&fd->waiting, &call->node);
         } else {
@@ -567,7 +582,7 @@ void gate_run(struct file_data *fd, uint8_t mode)
 void gate_run_truncate(struct file_data *fd)
 {
     LIST_EACH_OF(struct data_call, call, &fd->waiting, node) {
-        if (!is_truncate(call) || is_held_up(fd, call))
+        if (!is_truncate(call) || is_held_up(fd, call->kind))
             continue;
         struct client_file *f = file_hold(fd->f);
         run_waiting(call);
@@ -598,7 +613,8 @@ void gate_end_call(struct data_call *call, int status)
     free(call);
 }
 
-/* Fails the waiting calls. If the error is temporary, those with time left keep waiting. */
+/* Fails the waiting calls. If the error is temporary, those with time left keep waiting, and
+ * so do write-backs. */
 static void fail_waiting(struct file_data *fd, int status, bool with_flushes)
 {
     struct client_file *f = file_hold(fd->f);
@@ -609,7 +625,7 @@ static void fail_waiting(struct file_data *fd, int status, bool with_flushes)
     LIST_EACH(node, &fd->waiting) {
         const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
         if ((call->kind == CALL_FLUSH && !with_flushes) ||
-            (is_temporary && call->deadline_ms > over_ms))
+            (is_temporary && (call->is_writeback || call->deadline_ms > over_ms)))
             continue;
         list_remove(node);
         list_append(&all, node);

@@ -14,7 +14,7 @@
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
-#include "client/file/data.h"
+#include "client/file/resend.h"
 
 #include "common/base/banned.h"
 
@@ -24,7 +24,6 @@ enum { PAGE_SLOTS = 65536 }; /* of one reply: 1 MiB */
 struct power_cuts {
     bool is_unflushed;
     uint32_t cut_generation;
-    uint64_t forgot_epoch;
 };
 
 /* True if the file's last change may not be on the disks. The chunkservers have flushed all up to
@@ -42,7 +41,7 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
     struct chunk_map *map = file_map(f);
     bool was_cut =
         chunk_map_is_loaded(map) && map->generation != 0 && map->generation < cuts.cut_generation;
-    chunk_map_replace(map, take_whole, as_of, f->dirty);
+    chunk_map_replace(map, take_whole, as_of, f->dirty && !file_is_stranded(f));
     map->forgot_sum = f->c->table.forgot_sum;
     /* Another client's recent writes may be unsynced, so the next fsync must cover all chunks. */
     if (map->count > 0 && (is_recent(f->c, as_of) || cuts.is_unflushed) &&
@@ -50,7 +49,6 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
         map->may_be_unsynced = true;
     if (cuts.is_unflushed)
         unflushed_note(map);
-    unsynced_see_map(f, cuts.forgot_epoch, cuts.cut_generation);
     if (was_cut)
         file_data_forget_read(f);
     /* Treat the cut like a failed write, or unsent appends would leave a hole before them. */
@@ -70,8 +68,7 @@ int file_map_install(struct client_file *f, const struct msg_meta_open_r *reply)
     int status = chunk_map_add(&whole, &reply->chunks);
     if (status == 0)
         install(f, &whole, &reply->attr,
-                (struct power_cuts){reply->is_unflushed != 0, reply->cut_generation,
-                                    reply->forgot_epoch});
+                (struct power_cuts){reply->is_unflushed != 0, reply->cut_generation});
     else
         chunk_map_release(&whole);
     return status;
@@ -128,7 +125,7 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && load->next == 0) {
         load->as_of.layout = r.layout;
         load->as_of.chunk_generation = r.generation;
-        load->cuts = (struct power_cuts){r.is_unflushed != 0, r.cut_generation, r.forgot_epoch};
+        load->cuts = (struct power_cuts){r.is_unflushed != 0, r.cut_generation};
     }
     /* Start again if the file has moved to another layout since the first piece, or if this client
      * has cloned, committed or copied on write some chunks. */
@@ -163,6 +160,7 @@ static void load_piece(struct map_load *load)
                                                                  .first_index = load->next,
                                                                  .count_max = PAGE_SLOTS});
     op->call.deadline_ms = load->deadline_ms;
+    op->call.passed_place = file_passed_place(load->file);
     meta_op_start(op, META_READ, MSG_meta_chunks);
 }
 
@@ -211,5 +209,6 @@ void file_refresh(struct client_file *f, uint64_t deadline_ms, client_done_fn *d
     struct meta_op *op = meta_op_new(f->c, finish_refresh, refresh);
     encode_meta_getattr(&op->call.body, &(struct msg_meta_getattr){.inode = f->inode});
     op->call.deadline_ms = deadline_ms;
+    op->call.passed_place = file_passed_place(f);
     meta_op_start(op, META_READ, MSG_meta_getattr);
 }

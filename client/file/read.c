@@ -6,7 +6,7 @@
  *    to their buffers, so the read sees every earlier write, whatever happens to that write
  *    meanwhile.
  * 2. The read waits for its fetches (read_segment_ready).
- * 3. finish decides whether the result can be trusted. If not, the read flushes the file or fetches
+ * 3. finish decides whether the result can be trusted. If not, the read fetches
  *    the chunk map again, and returns to step 1. Missing data is an error, never zeros.
  * 4. end_read replies.
  *
@@ -51,7 +51,7 @@ struct read {
     struct list segments;
     unsigned pending; /* segments that wait, and one while it is being set up */
     int status;
-    bool refreshed, refreshing, has_flushed, abandoned;
+    bool refreshed, refreshing, abandoned;
     bool is_for_pages; /* of the kernel */
     bool is_plain_end; /* beyond any size that the kernel has known, so it shows no truncate */
     bool is_retry;
@@ -62,7 +62,6 @@ struct read {
     bool is_map_old;     /* a hole, in a map from before the last change that was heard of */
     uint64_t forgot_sum; /* of the shard table when it began; changes with each power cut */
     bool began_at_loss;  /* its end was lost by then, or may have been */
-    uint64_t abandons;   /* of the file, before its flush */
     uint64_t deadline_ms;
     client_read_fn *done;
     void *arg;
@@ -274,16 +273,9 @@ static void on_refreshed(void *arg, int status)
     }
 }
 
-/* The writers get the flush's error. So does the read if the file's data is being abandoned. */
-static void on_flushed(void *arg, int status)
-{
-    struct read *r = arg;
-    on_refreshed(r, r->f->data->abandons != r->abandons ? status : 0);
-}
-
 /* True if the read may have seen bytes that a power cut has torn (P11). The present state is not
  * enough to tell: while the read waited for its shard, another call may have loaded the map with
- * the cut, or taken the lost growth back. */
+ * the cut. */
 static bool may_have_met_cut(const struct read *r)
 {
     bool has_met_loss = r->began_at_loss || r->forgot_sum != r->f->c->table.forgot_sum;
@@ -291,25 +283,13 @@ static bool may_have_met_cut(const struct read *r)
 }
 
 /* Step 3. A lost chunk is reported only if a map that was fetched after the miss still names the
- * same chunks (chunk_misses_add). `refreshing` is set while a flush or a refresh holds the read. */
+ * same chunks (chunk_misses_add). `refreshing` is set while a refresh holds the read. */
 static void finish(struct read *r)
 {
-    bool is_lost = unflushed_is_lost(r->f->data, r->offset, r->end);
-    if (is_lost && !r->has_flushed && list_empty(&r->f->data->resizes)) {
-        /* A power cut has taken uncommitted growth. A flush ends the file before it, and the rest
-         * can then be read (P11). */
-        r->has_flushed = r->refreshing = true;
-        r->abandons = r->f->data->abandons;
-        drop_segments(r);
-        flush_start(r->f->data, FLUSH_ORDERED, r->deadline_ms, on_flushed, r);
-        return;
-    }
     bool may_have_moved =
         r->status == -ERR_LOST_CHUNK && !(r->refreshed && chunk_misses_add(&r->misses));
-    if (is_lost) {
-        r->status = -ERR_FORGOTTEN;
-    } else if (may_have_moved || (r->may_be_bad_ahead && !r->refreshed) || may_have_met_cut(r) ||
-               (r->status == 0 && r->is_map_old && !r->refreshed)) {
+    if (may_have_moved || (r->may_be_bad_ahead && !r->refreshed) || may_have_met_cut(r) ||
+        (r->status == 0 && r->is_map_old && !r->refreshed)) {
         /* Try again with a new map. The chunk may have moved; the bad block may lie only in what
          * was fetched ahead; the leader may have cut the file; or another client may have written
          * where the old map has a hole or a frozen chunk. */
@@ -425,7 +405,7 @@ static void begin(struct read *r)
     r->status = 0;
     r->is_map_old = false;
     r->forgot_sum = f->c->table.forgot_sum;
-    r->began_at_loss = unflushed_may_be_cut(f) || unflushed_is_lost(fd, r->offset, r->end);
+    r->began_at_loss = unflushed_may_be_cut(f);
     r->pending = 1;
     if (r->refreshed)
         chunk_misses_try(&r->misses, file_map(f));
@@ -476,7 +456,7 @@ void read_start(const struct data_call *call)
     begin(r);
 }
 
-/* Fails all reads of the file. One that waits for a flush or a refresh is freed by that
+/* Fails all reads of the file. One that waits for a refresh is freed by that
  * callback. */
 void read_abandon(struct file_data *fd, int status)
 {

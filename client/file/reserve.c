@@ -3,13 +3,14 @@
  * 1. For more than one chunk's worth, it first asks the leader for the free space ("room"), so that
  *    a hopeless reservation does not start (ask_room, on_room). These figures come from heartbeats,
  *    and lag behind. So unless the range surely fits, it asks again for up to ROOM_WAIT_MS.
- * 2. It sends a reservation for each chunk, which creates the chunk if necessary (reserve_more).
+ * 2. It sends a reservation for each chunk, which creates and syncs it if necessary (reserve_more).
  * 3. After a failure it releases the chunks that it has created (release_new_chunks).
  * 4. resize_tell_leader commits the new chunks, or reports the error.
  *
  * In steps 1 and 3 the reservation `is_idle`: it does not change the file, so a pause need not wait
  * for it. */
 #include "client/core/clock.h"
+#include "client/file/deleg_driver.h"
 #include "client/file/resize.h"
 
 #include "common/base/banned.h"
@@ -37,11 +38,10 @@ static void on_released(struct chunk_io *io, int status)
 static void release_new_chunks(struct resize *r)
 {
     r->is_idle = true;
-    CHUNK_STATES_EACH(state, r->fd->chunks) {
+    CHUNK_STATES_EACH(state, &r->fd->chunks) {
         if (!state->reserved_new)
             continue;
-        state->reserved_new = state->made = state->unsynced = state->blocks_new = false;
-        state->is_unflushed = false;
+        chunk_state_reset(state);
         chunk_map_unmake(file_map(r->f), state->index);
         struct chunk_place place = file_locate(r->f, (uint64_t)state->index * CHUNK_SIZE);
         place.id.generation = state->generation;
@@ -67,7 +67,8 @@ static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
     struct chunk_change *change = chunk_change_new(r, place, on_reserved);
     change->is_again = is_again;
     change->io.kind = CHUNK_IO_WRITE;
-    change->io.flags = CHUNK_WRITE_RESERVE | (place.exists ? 0u : CHUNK_WRITE_CREATE);
+    change->io.flags =
+        CHUNK_WRITE_RESERVE | (place.exists ? 0u : CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC);
     uint64_t from = offset_clamp(r->reserve_from, start, start + CHUNK_SIZE) - start;
     uint64_t end = offset_clamp(r->reserve_end, start, start + CHUNK_SIZE) - start;
     change->io.reserve_first = (uint32_t)(from / BLOCK_SIZE);
@@ -81,18 +82,22 @@ static void on_reserved(struct chunk_io *io, int status)
 {
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = change->resize;
-    struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
+    struct chunk_state *state = chunk_state_get(&r->fd->chunks, io->id.index);
     bool is_unsure = status == 0 && !io->reserved;
     if (status == 0) {
-        chunk_state_unsynced(state, io->layout, io->version_epoch);
+        chunk_state_unsynced(state, io->version_epoch);
         state->generation = io->id.generation;
         state->blocks = io->blocks;
         state->blocks_new = true;
     }
     if (status == 0 && (io->flags & CHUNK_WRITE_CREATE) && !state->made) {
         state->made = state->reserved_new = true;
-        unflushed_begin(state, 0, io->version_epoch);
         chunk_map_make(file_map(r->f), state->index, state->generation);
+    }
+    /* D50: a retry may have met a chunk that a power cut has left without a header. */
+    if ((io->flags & CHUNK_WRITE_CREATE) && io->first_epoch < io->forgot_epoch && r->status == 0) {
+        delegs_set_unclean(r->f->c, r->f->inode, true);
+        r->status = client_is_mount(r->f->c) ? -ERR_ASK_AGAIN : -ERR_FORGOTTEN;
     }
     bool ask_again = is_unsure && !change->is_again;
     chunk_change_free(change);
@@ -196,7 +201,7 @@ static void ask_room(void *arg)
 void reserve_begin(struct resize *r)
 {
     loop_timer_init(&r->timer, r->f->c->loop, ask_room, r);
-    CHUNK_STATES_EACH(state, r->fd->chunks)
+    CHUNK_STATES_EACH(state, &r->fd->chunks)
         state->reserved_new = false; /* left over from an abandoned reservation */
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;

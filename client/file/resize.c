@@ -6,8 +6,9 @@
  * - COW and CLONE, which continue in cow.c and clone.c after step 1.
  *
  * The steps, of which each kind skips those that it does not need:
- * 1. Flush the earlier writes (resize_start, on_flushed).
- * 2. Zero the requested range and the gap on the chunkservers (zero_begin, zero_more).
+ * 1. Flush the earlier writes (resize_start, on_flushed), unless it prepares their resend.
+ * 2. Zero the requested range and the gap on the chunkservers, and sync that (zero_begin,
+ * zero_more).
  * 3. Reserve disk space (reserve.c).
  * 4. Tell the leader (resize_tell_leader).
  * 5. After a truncate, trim the chunk that has the new end (trim_begin).
@@ -28,10 +29,9 @@
  * meanwhile. */
 #include <stdlib.h>
 
-#include "client/core/kept.h"
 #include "client/file/resize.h"
-#include "client/core/loss_bits.h"
 #include "client/file/deleg_driver.h"
+#include "client/file/resend.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 
@@ -88,7 +88,6 @@ void resize_finish(struct resize *r, int status, const struct wire_attr *attr)
     CHECK(list_empty(&r->changes) && !r->at_leader && !r->abandoned);
     list_remove(&r->node);
     read_ahead_drop(fd, 0, UINT64_MAX);
-    keep_inode(f->c, f->inode); /* a successor must know that the zeros are unsynced */
     call_back(r, status, attr);
     resize_free(r);
     if (f->data == fd && fd->abandons == abandons)
@@ -221,16 +220,14 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
     resize_note_reply(r, status);
     if (status == 0) {
         uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
-        CHUNK_STATES_EACH(state, r->fd->chunks)
+        CHUNK_STATES_EACH(state, &r->fd->chunks)
             if (state->index >= cut)
-                state->unsynced = state->made = state->is_unflushed = false;
+                chunk_state_reset(state);
     }
     if (status == 0 && attr->chunk_generation != r->attr.chunk_generation)
         delegs_set_unclean(r->f->c, r->f->inode, false);
-    if (status == 0 && attr->size == 0) { /* a program that rewrites the file misses nothing */
-        loss_bits_clear_maybe_lost(r->f->c, r->f->inode);
+    if (status == 0 && attr->size == 0) /* a program that rewrites the file misses nothing */
         (void)client_inode_take_error(r->f);
-    }
     if (status != 0 || !trim_begin(r, attr))
         resize_finish(r, status, attr);
 }
@@ -253,8 +250,8 @@ static void on_committed(void *arg, int status)
     resize_note_reply(r, status);
     /* All was flushed before, and nothing was written since: the commit has named every new one. */
     if (status == 0 && r->reserve_end != 0)
-        CHUNK_STATES_EACH(state, r->fd->chunks)
-            state->made = state->is_unflushed = false;
+        CHUNK_STATES_EACH(state, &r->fd->chunks)
+            state->made = false;
     resize_finish(r, status, NULL);
 }
 
@@ -296,7 +293,7 @@ static void on_trimmed(struct chunk_io *io, int status)
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = change->resize;
     if (status == 0 && io->kind == CHUNK_IO_CHANGE) {
-        struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
+        struct chunk_state *state = chunk_state_get(&r->fd->chunks, io->id.index);
         state->generation = io->id.generation;
         state->blocks = io->blocks;
         state->blocks_new = true;
@@ -358,22 +355,24 @@ static bool trim_begin(struct resize *r, const struct wire_attr *attr)
 
 static void zero_more(struct resize *r);
 
-static void on_gap_synced(struct chunk_io *io, int status)
+static void on_zeros_synced(struct chunk_io *io, int status)
 {
     struct chunk_change *sync = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = sync->resize;
-    if (status != 0 && status != -ERR_STALE_HANDLE && r->status == 0)
+    if (status == -ERR_FORGOTTEN) /* step 2 begins again */
+        r->next_chunk = r->first_chunk;
+    else if (status != 0 && status != -ERR_STALE_HANDLE && r->status == 0)
         r->status = status;
     chunk_change_free(sync);
     zero_more(r);
 }
 
-/* D46: the zeros are on the disks before the file grows over them. Else a power cut would bring
- * back what a truncate has removed. */
-static void sync_gap(struct resize *r, const struct chunk_io *zero)
+/* D46: the zeros are on the disks before the call ends, and before the file grows over them. Else a
+ * power cut would bring back what a program has removed. */
+static void sync_zeros(struct resize *r, const struct chunk_io *zero)
 {
     struct chunk_place place = {.id = zero->id, .layout = zero->layout};
-    struct chunk_io *io = &chunk_change_new(r, place, on_gap_synced)->io;
+    struct chunk_io *io = &chunk_change_new(r, place, on_zeros_synced)->io;
     io->kind = CHUNK_IO_CHANGE;
     io->change = CHANGE_SYNC;
     io->since_epoch = zero->version_epoch;
@@ -391,14 +390,12 @@ static void on_zeroed(struct chunk_io *io, int status)
     else if (status != 0 && status != -ERR_STALE_HANDLE && r->status == 0)
         r->status = status;
     if (status == 0) {
-        struct chunk_state *state = chunk_state_get(r->fd->chunks, io->id.index);
-        chunk_state_unsynced(state, io->layout, io->version_epoch);
+        struct chunk_state *state = chunk_state_get(&r->fd->chunks, io->id.index);
         state->generation = io->id.generation;
         state->blocks = io->blocks;
         state->blocks_new = true;
+        sync_zeros(r, io);
     }
-    if (status == 0 && r->gap_from != UINT64_MAX)
-        sync_gap(r, io);
     chunk_change_free(zero);
     zero_more(r);
 }
@@ -456,7 +453,7 @@ static void on_map_again(void *arg, int status)
 /* Keeps up to CHANGES_MAX requests for zeros in flight, and starts the next step after the last. */
 static void zero_more(struct resize *r)
 {
-    if (r->status == 0 && resize_has_lost_deleg(r))
+    if (resize_has_lost_deleg(r))
         r->status = -ERR_ASK_AGAIN;
     while (r->status == 0 && r->next_chunk < r->end_chunk && r->change_count < CHANGES_MAX)
         zero_chunk(r, (uint64_t)r->next_chunk++ * CHUNK_SIZE);
@@ -473,10 +470,16 @@ static void zero_more(struct resize *r)
     }
 }
 
+/* Where the gap begins. Nothing of a stranded file's growth is on the servers. */
+static uint64_t stored_size(const struct client_file *f)
+{
+    return file_is_stranded(f) ? f->attr.size : file_size(f);
+}
+
 /* True if growth to `size` has a gap that must be zeroed. */
 bool resize_meets_old_bytes(const struct client_file *f, uint64_t size)
 {
-    uint64_t old = file_size(f);
+    uint64_t old = stored_size(f);
     if (size <= old)
         return false;
     for (uint64_t index = old / CHUNK_SIZE; index * CHUNK_SIZE < size; index++)
@@ -491,8 +494,8 @@ static void on_map_loaded(void *arg, int status);
  * zeros. No write may be in flight, because it could arrive after the zeros (B14). */
 static void zero_begin(struct resize *r)
 {
-    uint64_t old = file_size(r->f), from = r->zero_from, end = r->zero_end;
-    CHECK(r->fd->request_count == 0 && r->fd->buffered_bytes == 0);
+    uint64_t old = stored_size(r->f), from = r->zero_from, end = r->zero_end;
+    CHECK(r->fd->request_count == 0 && (r->fd->buffered_bytes == 0 || file_is_stranded(r->f)));
     r->gap_from = UINT64_MAX;
     if (r->kind == RESIZE_MAP) {
         r->at_leader = true;
@@ -518,18 +521,21 @@ static void on_map_loaded(void *arg, int status)
     if (resize_is_abandoned(r))
         return;
     r->status = status;
-    if (status == 0 && r->f->may_lack_slots) {
+    if (status == 0 && r->f->may_lack_slots && !resize_has_lost_deleg(r)) {
         r->f->may_lack_slots = false;
         file_discard_pages(r->f); /* the kernel may still have what a late truncate has removed */
     }
     resize_tell_leader(r);
 }
 
-/* A copy-on-write first syncs its chunk. Otherwise the copy would hide that a power cut has taken
- * writes of the frozen chunk (F3). */
-static bool must_sync(const struct resize *r)
+static void begin(struct resize *r)
 {
-    return r->kind == RESIZE_COW && chunk_state_get(r->fd->chunks, r->cow.index)->unsynced;
+    if (r->kind == RESIZE_COW)
+        cow_begin(r);
+    else if (r->kind == RESIZE_CLONE)
+        clone_begin(r);
+    else
+        zero_begin(r);
 }
 
 static void on_flushed(void *arg, int status)
@@ -537,40 +543,35 @@ static void on_flushed(void *arg, int status)
     struct resize *r = arg;
     if (r->fd->abandons != r->abandons)
         return; /* resize_abandon comes next */
+    if (file_is_stranded(r->f)) {
+        resize_finish(r, -ERR_ASK_AGAIN, NULL);
+        return;
+    }
     r->deadline_ms = flush_deadline(r->fd, r->deadline_ms);
     if (r->is_like_write && (status != 0 || !is_small_reservation(r))) {
         r->is_like_write = false;
-        flush_start(r->fd, FLUSH_CLOSE, r->deadline_ms, on_flushed, r);
+        flush_start(r->fd, FLUSH_STEP, r->deadline_ms, on_flushed, r);
         return;
     }
-    /* A failed flush stops the resize in three cases. Its writes may still be in flight, and could
-     * arrive after the resize (B14). Or the file would grow over the remains of a failed write
-     * (D40). */
+    /* A failed flush stops the resize in three cases. Its writes may still be in flight or be sent
+     * again, and could arrive after the resize (B14). Or the file would grow over the remains of a
+     * failed write (D40). */
     bool shows_failed =
         status != 0 && r->size > file_size(r->f) && delegs_is_unclean(r->f->c, r->f->inode);
     /* Or its commit is still due, and would undo the truncate by bringing the old size back
      * (L44). */
     bool awaits_commit = status != 0 && r->kind == RESIZE_TRUNCATE && r->f->dirty;
-    if (r->fd->piece_count != 0 || shows_failed || awaits_commit) {
+    bool has_writes = r->fd->windows.count != 0 && !r->is_like_write;
+    bool makes_generation = r->kind == RESIZE_COW || r->kind == RESIZE_CLONE;
+    if (has_writes || shows_failed || awaits_commit) {
+        CHECK(status != 0);
         r->status = status;
         resize_tell_leader(r);
-    } else if (r->kind == RESIZE_COW || r->kind == RESIZE_CLONE) {
-        if (must_sync(r) || r->f->dirty) /* the new generation would void a later commit */
-            resize_finish(r, status != 0 ? status : -ERR_IO, NULL);
-        else
-            (r->kind == RESIZE_COW ? cow_begin : clone_begin)(r);
+    } else if (makes_generation && r->f->dirty) { /* which would void a later commit */
+        resize_finish(r, status != 0 ? status : -ERR_IO, NULL);
     } else {
-        zero_begin(r); /* any other error of the flush is kept with the file */
+        begin(r); /* any other error of the flush is kept with the file */
     }
-}
-
-static enum flush_kind flush_before(const struct resize *r)
-{
-    if (r->is_like_write)
-        return FLUSH_DRAIN;
-    if (r->kind != RESIZE_COW)
-        return FLUSH_CLOSE;
-    return must_sync(r) ? FLUSH_FSYNC : FLUSH_ORDERED;
 }
 
 /* Step 1. The caller has closed the gate. Takes ownership of `r`. */
@@ -584,7 +585,10 @@ void resize_start(struct resize *r, uint64_t deadline_ms)
     r->is_like_write = is_small_reservation(r);
     list_append(&r->fd->resizes, &r->node);
     read_ahead_drop(r->fd, 0, UINT64_MAX);
-    flush_start(r->fd, flush_before(r), deadline_ms, on_flushed, r);
+    if (file_is_stranded(r->f))
+        begin(r);
+    else
+        flush_start(r->fd, r->is_like_write ? FLUSH_DRAIN : FLUSH_STEP, deadline_ms, on_flushed, r);
 }
 
 /* Cancels the file's resizes, and fails them with `status`. The caller opens the gate. */

@@ -9,8 +9,8 @@
 
 #include "client/core/kept.h"
 #include "client/core/tail.h"
-#include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "client/file/resend.h"
 
 #include "client/core/clock.h"
 #include "common/base/check.h"
@@ -41,6 +41,8 @@ static void submit_write(const struct client_handle *h, struct data_call *call,
         status = -ERR_INVALID;
     else if (call->offset > write_end_max(h->file->c) - call->size)
         status = -ERR_FILE_TOO_BIG;
+    else if (!call->is_writeback && h->file->data && write_is_stalled(h->file->data))
+        status = -ERR_TIMEOUT;
     else
         status = file_handle_check(h, OPEN_WRITE);
     if (status != 0) {
@@ -139,10 +141,8 @@ void write_run(struct data_call *call)
 {
     struct client_file *f = call->f;
     struct file_data *fd = file_data_get(f);
-    struct client_data *data = f->c->data;
     struct client_handle writer = {.uid = call->uid, .gid = call->gid, .marks = call->marks};
-    CHECK(!fd->gate_closed && fd->flushes_of_data == 0);
-    CHECK(!delegs_was_lost(f->c, f->inode)); /* L16: it could overwrite newer data */
+    CHECK(!fd->gate_closed && (fd->flushes_of_data == 0 || file_is_stranded(f)));
     int status = call->append ? place_append(call) : 0;
     if (status != 0 || (call->is_writeback && !clip_writeback(call))) {
         buf_unref(call->buf);
@@ -160,7 +160,9 @@ void write_run(struct data_call *call)
         f->has_write_backs = true;
         keep_inode(f->c, f->inode);
     }
+    if (delegs_was_lost(f->c, f->inode) && !file_is_stranded(f))
+        resend_after_lost_session(f); /* L16: it could overwrite newer data */
     read_ahead_drop(fd, call->offset, end);
     write_send(fd);
-    write_room_wait(data, call->done, call->arg, fd);
+    write_room_wait(call);
 }

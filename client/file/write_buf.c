@@ -1,9 +1,11 @@
 /* The write buffer of a file.
  *
  * A *piece* is a range of written bytes, and refers to a buffer. A *window* has the pieces of one
- * aligned MiB of the file: the unsent ones in `pieces`, sorted and without overlaps, and the sent
- * ones in its `requests`. A new write replaces the unsent bytes that it overlaps. Example: a write
- * of [40, 60) into the piece [0, 100) leaves three pieces, [0, 40), [40, 60) and [60, 100).
+ * aligned MiB of the file, in three layers. From the newest to the oldest, these are the unsent
+ * ones in `pieces`, the sent ones in its `requests`, and the acknowledged ones, which a mount has
+ * `kept` until a flush has made them durable. The first and the last layer are sorted, and a new
+ * piece replaces the bytes that it overlaps there. Example: a write of [40, 60) into the piece
+ * [0, 100) leaves three pieces, [0, 40), [40, 60) and [60, 100).
  *
  * A large write keeps its caller's buffer. A small one is copied into a *gather buffer*, whose free
  * `room` takes the small writes that follow it.
@@ -27,33 +29,46 @@ static void count_bytes(struct file_data *fd, int64_t more)
     fd->f->c->data->buffered_bytes += (uint64_t)more;
 }
 
-static struct piece *piece_new(struct file_data *fd, uint64_t offset, uint32_t size,
-                               struct buf *take_buf, size_t at)
+/* Adds the piece to the counts of its layer, or with a `sign` of -1 takes it out. */
+static void count_piece(struct file_data *fd, const struct piece *piece, int64_t sign)
 {
-    struct piece *piece = xcalloc(1, sizeof *piece);
-    *piece = (struct piece){.offset = offset, .size = size, .buf = take_buf, .at = at};
+    struct client_data *data = fd->f->c->data;
+    if (piece->cost != 0) {
+        CHECK(sign > 0 || fd->kept_bytes >= piece->cost);
+        fd->kept_bytes += (uint64_t)(sign * piece->cost);
+        data->kept_bytes += (uint64_t)(sign * piece->cost);
+        return;
+    }
+    CHECK(sign > 0 || (fd->piece_count > 0 && fd->buffered_bytes >= piece->size));
+    count_bytes(fd, sign * piece->size);
+    fd->piece_count += (unsigned)sign;
+    data->piece_count += (unsigned)sign;
+}
+
+/* Takes the reference to `like.buf`. */
+static struct piece *piece_new(struct file_data *fd, struct piece like)
+{
+    struct piece *piece = xmalloc(sizeof *piece);
+    *piece = like;
     list_init(&piece->node);
-    fd->piece_count++;
-    count_bytes(fd, size);
-    fd->f->c->data->piece_count++;
+    count_piece(fd, piece, 1);
     return piece;
 }
 
 static void piece_free(struct file_data *fd, struct piece *piece)
 {
-    CHECK(fd->piece_count > 0 && fd->buffered_bytes >= piece->size);
-    count_bytes(fd, -(int64_t)piece->size);
-    fd->f->c->data->piece_count--;
-    fd->piece_count--;
+    count_piece(fd, piece, -1);
     list_remove(&piece->node);
     buf_unref(piece->buf);
     free(piece);
 }
 
+/* A kept piece keeps its cost, because it still holds all of its buffer. */
 static void piece_cut_size(struct file_data *fd, struct piece *piece, uint32_t size)
 {
     CHECK(size > 0 && size < piece->size);
-    count_bytes(fd, (int64_t)size - piece->size);
+    if (piece->cost == 0)
+        count_bytes(fd, (int64_t)size - piece->size);
     piece->size = size;
     piece->room = 0;
 }
@@ -68,6 +83,8 @@ static struct window *window_get(struct file_data *fd, uint64_t index)
     w->index = index;
     list_init(&w->pieces);
     list_init(&w->requests);
+    list_init(&w->kept);
+    list_init(&w->kept_node);
     list_init(&w->node);
     list_init(&w->full_node);
     map_put(&fd->windows, index, w);
@@ -83,21 +100,25 @@ void window_tidy(struct window *w)
     if (!write_buf_is_full(w))
         list_remove(&w->full_node);
     if (list_empty(&fd->windows_unsent))
-        list_remove(&fd->dirty_node);
-    if (!list_empty(&w->pieces) || !list_empty(&w->requests))
+        list_remove(&fd->unsent_node);
+    if (list_empty(&w->kept))
+        list_remove(&w->kept_node);
+    if (list_empty(&fd->windows_kept))
+        list_remove(&fd->keeper_node);
+    if (!list_empty(&w->pieces) || !list_empty(&w->requests) || !list_empty(&w->kept))
         return;
     CHECK(!memchr(w->is_flying, 1, sizeof w->is_flying));
     map_remove(&fd->windows, w->index);
     free(w);
 }
 
-/* Takes [from, end) out of the unsent pieces. Returns the node before which new data belongs. */
-static struct list *remove_range(struct window *w, uint64_t from, uint64_t end)
+/* Takes [from, end) out of a layer. Returns the node before which new data belongs. */
+static struct list *remove_range(struct file_data *fd, struct list *layer, uint64_t from,
+                                 uint64_t end)
 {
-    struct file_data *fd = w->fd;
     /* From the back: a stream appends. */
-    struct list *node = w->pieces.previous, *place = &w->pieces;
-    while (node != &w->pieces) {
+    struct list *node = layer->previous, *place = layer;
+    while (node != layer) {
         struct piece *p = CONTAINER_OF(node, struct piece, node);
         struct list *previous = node->previous;
         /* The piece lies before the range, lies after it, begins before it, ends after it, or lies
@@ -109,8 +130,13 @@ static struct list *remove_range(struct window *w, uint64_t from, uint64_t end)
             place = node;
         } else if (p->offset < from) {
             if (p_end > end) {
-                struct piece *tail = piece_new(fd, end, (uint32_t)(p_end - end), buf_ref(p->buf),
-                                               p->at + (size_t)(end - p->offset));
+                struct piece *tail =
+                    piece_new(fd, (struct piece){.offset = end,
+                                                 .size = (uint32_t)(p_end - end),
+                                                 .buf = buf_ref(p->buf),
+                                                 .at = p->at + (size_t)(end - p->offset),
+                                                 .cost = p->cost != 0 ? (uint32_t)(p_end - end) : 0,
+                                                 .kept_at = p->kept_at});
                 list_insert_before(node->next, &tail->node);
                 place = &tail->node;
             }
@@ -161,16 +187,28 @@ static struct piece *copy_small(struct file_data *fd, bool continues, uint64_t o
     size_t capacity = continues ? GATHER_SIZE : (size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     struct buf *gather = buf_create(capacity);
     memcpy(gather->data, buf->data + at, size);
-    struct piece *piece = piece_new(fd, offset, size, gather, 0);
-    piece->room = (uint32_t)(capacity - size);
-    return piece;
+    return piece_new(fd, (struct piece){.offset = offset,
+                                        .size = size,
+                                        .room = (uint32_t)(capacity - size),
+                                        .buf = gather});
+}
+
+static void note_unsent(struct window *w)
+{
+    struct file_data *fd = w->fd;
+    if (list_empty(&w->node))
+        list_append(&fd->windows_unsent, &w->node);
+    if (list_empty(&w->full_node) && write_buf_is_full(w))
+        list_append(&fd->windows_full, &w->full_node);
+    if (list_empty(&fd->unsent_node))
+        list_append(&fd->f->c->data->unsent_files, &fd->unsent_node);
 }
 
 static void put_in_window(struct file_data *fd, uint64_t offset, struct buf *buf, size_t at,
                           uint32_t size)
 {
     struct window *w = window_get(fd, offset / WINDOW_SIZE);
-    struct list *place = remove_range(w, offset, offset + size);
+    struct list *place = remove_range(fd, &w->pieces, offset, offset + size);
     struct piece *before = NULL, *piece;
     if (place->previous != &w->pieces)
         before = CONTAINER_OF(place->previous, struct piece, node);
@@ -182,15 +220,11 @@ static void put_in_window(struct file_data *fd, uint64_t offset, struct buf *buf
         if (small)
             piece = copy_small(fd, continues, offset, buf, at, size);
         else
-            piece = piece_new(fd, offset, size, buf_ref(buf), at);
+            piece = piece_new(
+                fd, (struct piece){.offset = offset, .size = size, .buf = buf_ref(buf), .at = at});
         list_insert_before(place, &piece->node);
     }
-    if (list_empty(&w->node))
-        list_append(&fd->windows_unsent, &w->node);
-    if (list_empty(&w->full_node) && write_buf_is_full(w))
-        list_append(&fd->windows_full, &w->full_node);
-    if (list_empty(&fd->dirty_node))
-        list_append(&fd->f->c->data->dirty_files, &fd->dirty_node);
+    note_unsent(w);
 }
 
 /* Buffers a write. It copies the data, or takes its own references to `buf`. */
@@ -224,8 +258,7 @@ static const struct piece *find_in(const struct list *pieces, uint64_t offset, u
 }
 
 /* Describes the bytes from `offset` on, up to the next change of their source, and at most up to
- * `end`. `ret->buf` is NULL if they are not buffered. Unsent pieces are newer than sent ones, so
- * they come first. */
+ * `end`. `ret->buf` is NULL if they are not buffered. The newest layer comes first. */
 void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct stretch *ret)
 {
     uint64_t window_end = (offset / WINDOW_SIZE + 1) * WINDOW_SIZE;
@@ -241,6 +274,8 @@ void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct 
                     break;
             }
         }
+        if (!p)
+            p = find_in(&w->kept, offset, &next);
     }
     if (p) {
         ret->buf = p->buf;
@@ -337,32 +372,121 @@ bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces)
     return false;
 }
 
-/* The run's request has ended. Frees its pieces, and its blocks may be sent again. */
-void write_buf_end_run(struct window *w, struct list *pieces)
+static void unblock_run(struct window *w, const struct list *pieces)
 {
     struct blocks blocks = blocks_of(CONTAINER_OF(pieces->next, struct piece, node),
                                      CONTAINER_OF(pieces->previous, struct piece, node));
     CHECK(!memchr(w->is_flying + blocks.first, 0, blocks.count));
     memset(w->is_flying + blocks.first, 0, blocks.count);
-    LIST_EACH(node, pieces)
-        piece_free(w->fd, CONTAINER_OF(node, struct piece, node));
 }
 
-/* True if all buffered data of the file is unsent, and fits into one request. */
-bool write_buf_is_one_run(struct file_data *fd)
+static void free_pieces(struct file_data *fd, struct list *pieces)
 {
-    if (fd->request_count != 0 || fd->windows.count != 1)
-        return false;
-    const struct window *w = CONTAINER_OF(fd->windows_unsent.next, struct window, node);
-    struct piece *first = CONTAINER_OF(w->pieces.next, struct piece, node);
-    return run_end(w, first)->node.next == &w->pieces;
+    LIST_EACH(node, pieces)
+        piece_free(fd, CONTAINER_OF(node, struct piece, node));
+}
+
+/* The run's request has ended. Frees its pieces, and its blocks may be sent again. */
+void write_buf_end_run(struct window *w, struct list *pieces)
+{
+    unblock_run(w, pieces);
+    free_pieces(w->fd, pieces);
 }
 
 void write_buf_drop_all(struct file_data *fd)
 {
+    write_buf_release(fd, UINT64_MAX);
     LIST_EACH_OF(struct window, w, &fd->windows_unsent, node) {
-        LIST_EACH(piece_node, &w->pieces)
-            piece_free(fd, CONTAINER_OF(piece_node, struct piece, node));
+        free_pieces(fd, &w->pieces);
         window_tidy(w);
     }
+}
+
+/* ---- kept pieces ---- */
+
+/* A kept piece may stay for seconds, so it must not hold a buffer that is far larger. */
+static void keep_piece(struct window *w, struct piece *piece)
+{
+    struct file_data *fd = w->fd;
+    uint32_t cost = piece->size > BLOCK_SIZE ? piece->size : BLOCK_SIZE;
+    if (piece->buf->capacity / 4 > cost) {
+        struct buf *copy = buf_create(piece->size);
+        memcpy(copy->data, piece->buf->data + piece->at, piece->size);
+        buf_unref(piece->buf);
+        piece->buf = copy;
+        piece->at = 0;
+    }
+    list_remove(&piece->node);
+    count_piece(fd, piece, -1);
+    piece->room = 0;
+    piece->cost = cost;
+    piece->kept_at = fd->write_count;
+    count_piece(fd, piece, 1);
+    list_insert_before(remove_range(fd, &w->kept, piece->offset, piece->offset + piece->size),
+                       &piece->node);
+}
+
+void write_buf_keep_run(struct window *w, struct list *pieces)
+{
+    unblock_run(w, pieces);
+    LIST_EACH(node, pieces)
+        keep_piece(w, CONTAINER_OF(node, struct piece, node));
+    if (list_empty(&w->kept_node))
+        list_append(&w->fd->windows_kept, &w->kept_node);
+}
+
+void write_buf_release(struct file_data *fd, uint64_t write_count)
+{
+    LIST_EACH_OF(struct window, w, &fd->windows_kept, kept_node) {
+        LIST_EACH_OF(struct piece, piece, &w->kept, node)
+            if (piece->kept_at <= write_count)
+                piece_free(fd, piece);
+        window_tidy(w);
+    }
+}
+
+void write_buf_cut_kept(struct file_data *fd, uint64_t end)
+{
+    LIST_EACH_OF(struct window, w, &fd->windows_kept, kept_node) {
+        (void)remove_range(fd, &w->kept, end, UINT64_MAX);
+        window_tidy(w);
+    }
+}
+
+void write_buf_unkeep(struct file_data *fd)
+{
+    CHECK(fd->request_count == 0);
+    LIST_EACH_OF(struct window, w, &fd->windows_kept, kept_node) {
+        LIST_EACH_OF(const struct piece, newer, &w->pieces, node)
+            (void)remove_range(fd, &w->kept, newer->offset, newer->offset + newer->size);
+        LIST_EACH_OF(struct piece, piece, &w->kept, node) {
+            list_remove(&piece->node);
+            count_piece(fd, piece, -1);
+            piece->cost = 0;
+            count_piece(fd, piece, 1);
+            list_insert_before(
+                remove_range(fd, &w->pieces, piece->offset, piece->offset + piece->size),
+                &piece->node);
+        }
+        note_unsent(w);
+        window_tidy(w);
+    }
+    CHECK(fd->kept_bytes == 0);
+}
+
+static uint64_t first_in(const struct list *layer, uint64_t lowest)
+{
+    uint64_t first =
+        list_empty(layer) ? UINT64_MAX : CONTAINER_OF(layer->next, struct piece, node)->offset;
+    return first < lowest ? first : lowest;
+}
+
+uint64_t write_buf_first_offset(const struct file_data *fd)
+{
+    uint64_t lowest = UINT64_MAX;
+    MAP_EACH(e, &fd->windows) {
+        const struct window *w = e->value;
+        lowest = first_in(&w->kept, first_in(&w->pieces, lowest));
+    }
+    return lowest;
 }

@@ -1,26 +1,25 @@
 /* Sends the buffered writes of files to the chunkservers, and handles the replies.
  *
  * A *piece* is a range of written bytes in the buffer. A *window* has the pieces of one aligned MiB
- * of a file (write_buf.c). A *request* takes a run of adjacent pieces out of one window, and frees
- * them at its reply. Normally only data that reaches the end of its window is sent. `push` makes a
- * file send all its pieces: for a flush, after a second without a write, or when the buffer is
- * full.
+ * of a file (write_buf.c). A *request* takes a run of adjacent pieces out of one window. Normally
+ * only data that reaches the end of its window is sent. `push` makes a file send all its pieces:
+ * for a flush, after a second without a write, or when the buffer is full.
  *
- * Two limits apply, each to one file and to the whole client:
- * - Buffered bytes, sent or not. Above this limit a write is buffered all the same, but its caller
- *   waits in `room_waiters` for the callback.
- * - Bytes in flight ("flying"). At this limit no request starts. Each reply to a file makes it send
- *   more. A file that has no request in flight, and so expects no reply, waits in `senders`.
+ * The bytes in flight ("flying") are limited, for one file and for the whole client. At the limit
+ * no request starts. Each reply to a file makes it send more. A file that has no request in flight,
+ * and so expects no reply, waits in `senders`.
  *
- * The program was usually already told that its write has succeeded. So a failed request drops its
- * data, and leaves an error for the next close or fsync (note_failure).
+ * The program was usually already told that its write has succeeded. So a mount's request has no
+ * deadline, and its pieces are kept after the reply, in case a power cut takes them (resend.c). A
+ * request that the servers refuse permanently drops its data, and leaves an error for the next close
+ * or fsync (note_failure).
  *
  * `moved_ms` is the time at which the file's writes last made progress. The deadline of a flush
  * counts from it, so that a slow link causes no timeout (B21). */
 #include <stdlib.h>
 
 #include "client/core/queue.h"
-#include "client/file/data.h"
+#include "client/file/resend.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 
@@ -32,84 +31,6 @@ void chunk_state_unmake(struct file_data *fd, struct chunk_state *state)
     if (state->made)
         chunk_map_unmake(file_map(fd->f), state->index);
     state->made = false;
-}
-
-/* ---- the limit of buffered bytes ---- */
-
-/* A write that is in the buffer, and whose caller waits until the buffer is within its limits. */
-struct room_waiter {
-    struct list node;
-    struct file_data *fd; /* has a reference to its file */
-    client_done_fn *done;
-    void *arg;
-};
-
-static bool is_full(const struct client_data *data)
-{
-    if (participant_is_in_pause(&data->c->pause) && data->buffered_bytes > PAUSE_BUFFERED_MAX)
-        return true;
-    return data->buffered_bytes > data->c->write_buffer_bytes || data->piece_count > PIECES_MAX;
-}
-
-/* True if the buffer has shrunk to its limit for a pause. Each waiting write is already in the
- * buffer, so it may exceed that limit by its own size. */
-bool write_buffer_is_small(const struct client_data *data)
-{
-    uint64_t most = PAUSE_BUFFERED_MAX;
-    LIST_EACH(node, &data->room_waiters)
-        most += CLIENT_IO_MAX;
-    return data->buffered_bytes <= most;
-}
-
-static bool is_file_full(const struct file_data *fd)
-{
-    return fd->buffered_bytes > FILE_BUFFERED_MAX;
-}
-
-/* The first waiter whose file has buffer space; NULL = none. */
-static struct room_waiter *next_waiter(const struct client_data *data)
-{
-    LIST_EACH_OF(struct room_waiter, waiter, &data->room_waiters, node) {
-        if (!is_file_full(waiter->fd))
-            return waiter;
-    }
-    return NULL;
-}
-
-static void wake_writers(struct client_data *data)
-{
-    for (struct room_waiter *waiter; !is_full(data) && (waiter = next_waiter(data)) != NULL;) {
-        list_remove(&waiter->node);
-        waiter->done(waiter->arg, 0);
-        file_drop(waiter->fd->f);
-        free(waiter);
-    }
-}
-
-bool write_must_wait(const struct file_data *fd)
-{
-    return is_full(fd->f->c->data) || is_file_full(fd);
-}
-
-/* Calls `done` for a buffered write, as soon as the buffer is within its limits. To get there it
- * pushes this file, or all files if the client's limit is exceeded. */
-void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
-                     struct file_data *fd)
-{
-    if (!write_must_wait(fd)) {
-        done(arg, 0);
-        return;
-    }
-    struct room_waiter *waiter = xcalloc(1, sizeof *waiter);
-    *waiter = (struct room_waiter){.fd = fd, .done = done, .arg = arg};
-    file_hold(fd->f);
-    list_append(&data->room_waiters, &waiter->node);
-    LIST_EACH_OF(struct file_data, dirty, &data->dirty_files, dirty_node) {
-        if (dirty != fd && !is_full(data))
-            continue;
-        dirty->push = true;
-        write_send(dirty);
-    }
 }
 
 /* Lets each file in `senders` try again, in order. `has_moved`: a request has succeeded. That
@@ -132,16 +53,17 @@ static void resume_senders(struct client_data *data, bool has_moved)
 /* Resumes the writers and files that wait for either limit. */
 void write_send_others(struct client_data *data)
 {
-    wake_writers(data);
+    write_room_wake(data);
     resume_senders(data, false);
 }
 
 /* ---- the end of a request ---- */
 
+/* Its pieces have been kept or freed. */
 static void free_request(struct write_request *r)
 {
     CHECK(r->io.state == CHUNK_IO_ENDED && r->window->fd->request_count > 0);
-    write_buf_end_run(r->window, &r->pieces);
+    CHECK(list_empty(&r->pieces));
     list_remove(&r->node);
     r->window->fd->request_count--;
     free(r);
@@ -152,7 +74,7 @@ static void add_flying(struct write_request *r)
     struct file_data *fd = r->window->fd;
     struct client_data *data = fd->f->c->data;
     uint64_t bytes = r->io.length;
-    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
+    struct chunk_state *state = chunk_state_get(&fd->chunks, r->io.id.index);
     fd->flying_bytes += bytes;
     data->flying_bytes += bytes;
     state->flying++;
@@ -164,7 +86,7 @@ static void subtract_flying(struct write_request *r)
     struct file_data *fd = r->window->fd;
     struct client_data *data = fd->f->c->data;
     uint64_t bytes = r->io.length;
-    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
+    struct chunk_state *state = chunk_state_get(&fd->chunks, r->io.id.index);
     CHECK(state->flying > 0 && fd->flying_bytes >= bytes && data->flying_bytes >= bytes);
     fd->flying_bytes -= bytes;
     data->flying_bytes -= bytes;
@@ -177,50 +99,47 @@ static uint64_t file_offset(const struct write_request *r)
     return (uint64_t)r->io.id.index * CHUNK_SIZE + r->io.offset;
 }
 
-/* True if this write, which has carried a sync, has made all unsynced changes of its chunk stable.
- * Each replica stores a chunk's changes in the order of their versions, and a sync flushes the
- * whole chunk. Requests can overtake each other, so the write must have the highest version (D73).
- * And all must be of one epoch, or a power cut may lie between them. */
+/* True if this write has made all changes of its chunk stable. Each replica stores a chunk's
+ * changes in the order of their versions, and a sync flushes the whole chunk. Requests can overtake
+ * each other, so the write must be the last one in flight, and have the highest version (D73). And
+ * all must be of one epoch, or a power cut may lie between them. */
 static bool has_synced_chunk(const struct write_request *r, const struct chunk_state *state)
 {
-    const struct client_file *f = r->window->fd->f;
     struct chunk_version version = {r->io.version_epoch, r->io.version_seq};
+    if (!(r->io.flags & CHUNK_WRITE_SYNC) || state->flying != 0 || state->syncing_epoch != 0)
+        return false;
     bool is_newest = chunk_version_compare(&version, &state->written) > 0;
-    bool is_one_epoch = state->unsynced_layout == r->io.layout &&
-                        state->unsynced_epoch == version.epoch && r->io.tries == 1;
-    return is_newest && is_one_epoch && !unsynced_is_forgotten(f->c, f->inode, state);
+    bool is_one_epoch = state->unsynced_epoch == version.epoch && r->io.tries == 1;
+    return state->unsynced_epoch == 0 || (is_newest && is_one_epoch);
 }
 
 /* Records an acknowledged write in the chunk's state, for the next sync and commit, and in the
  * chunk map, for reads. */
-static void note_success(struct write_request *r)
+static void note_success(struct write_request *r, struct chunk_state *state)
 {
     struct file_data *fd = r->window->fd;
-    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
     struct chunk_map *map = file_map(fd->f);
     uint32_t end = r->io.offset + r->io.length;
-    fd->moved_ms = loop_now_ms();
     state->blocks = r->io.blocks;
     state->blocks_new = true;
     state->generation = r->io.id.generation;
-    /* Its sync does not count while a write before it may still land, or that one's bytes would
-     * lie within a length that counts as stable. */
-    bool is_stable = (r->io.flags & CHUNK_WRITE_SYNC) && state->flying == 0;
-    if (!is_stable) {
-        chunk_state_unsynced(state, r->io.layout, r->io.version_epoch);
-        growth_note(fd, state, &r->io);
-    }
     if (r->io.flags & CHUNK_WRITE_CREATE) {
         state->made = true;
         if (!file_locate(fd->f, file_offset(r)).exists)
             chunk_map_make(map, state->index, state->generation);
     }
-    if (end > chunk_map_length(map, state->index, state->generation))
+    uint32_t length = chunk_map_length(map, state->index, state->generation);
+    if (end > length) {
         fd->f->dirty_has_grown = true;
-    chunk_map_extend(map, state->index, state->generation, end);
-    if (is_stable && state->unsynced && has_synced_chunk(r, state)) {
-        state->unsynced = false;
-        unflushed_synced(fd, state, chunk_map_length(map, state->index, state->generation));
+        chunk_state_grows(state, length);
+        chunk_map_extend(map, state->index, state->generation, end);
+        length = end;
+    }
+    if (has_synced_chunk(r, state)) {
+        state->unsynced_epoch = 0;
+        chunk_state_synced(state, length, length);
+    } else {
+        chunk_state_unsynced(state, r->io.version_epoch);
     }
     struct chunk_version version = {r->io.version_epoch, r->io.version_seq};
     if (chunk_version_compare(&version, &state->written) > 0)
@@ -231,24 +150,30 @@ static void note_success(struct write_request *r)
  * The next flush commits no growth beyond it, because the lost bytes would read as zeros. A failure
  * at or beyond `dirty_end` does not count: the file already ends before it, and new appends must
  * stay. */
-static void note_failure(struct write_request *r, int status)
+static void note_failure(struct write_request *r, struct chunk_state *state, int status)
 {
     struct file_data *fd = r->window->fd;
     struct client_file *f = fd->f;
-    uint64_t offset = file_offset(r), lost_from = offset;
-    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
+    uint64_t offset = file_offset(r);
     bool is_first_failure = fd->fail_floor == UINT64_MAX && offset < f->dirty_end;
-    if (status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE)) {
-        uint64_t end = growth_take_back(fd, state); /* earlier writes to the chunk are lost, too */
-        flush_end_file(fd, end);
-        lost_from = end < offset ? end : offset;
-    }
+    bool is_chunk_lost = status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE);
+    if (is_chunk_lost && (state->made || state->has_grown))
+        flush_take_back(fd, state); /* earlier writes to the chunk are lost, too */
     if (is_first_failure)
         file_tell_dropped(f, status);
     file_fail(f, status);
     file_discard_pages(f); /* the kernel's pages still show the lost data */
-    if (lost_from < fd->fail_floor && lost_from < f->dirty_end)
-        fd->fail_floor = lost_from;
+    if (offset < fd->fail_floor && offset < f->dirty_end)
+        fd->fail_floor = offset;
+}
+
+/* A failure may come from what a power cut has left of the write's first try. And a reply may be
+ * older than the shard table that has shown the cut. */
+static bool has_met_power_cut(const struct write_request *r, const struct chunk_state *state,
+                              int status)
+{
+    bool spans_cut = r->io.first_epoch < r->io.forgot_epoch;
+    return (status != 0 && spans_cut) || resend_is_forgotten(r->window->fd->f, state);
 }
 
 static void request_end(struct write_request *r, int status)
@@ -257,17 +182,31 @@ static void request_end(struct write_request *r, int status)
     struct file_data *fd = w->fd;
     struct client_file *f = file_hold(fd->f);
     struct client_data *data = f->c->data;
+    struct chunk_state *state = chunk_state_get(&fd->chunks, r->io.id.index);
     uint64_t offset = file_offset(r);
+    bool is_mount = client_is_mount(f->c) && !f->c->closing;
     if (status == 0)
-        note_success(r);
-    else
-        note_failure(r, status);
+        write_note_progress(fd);
+    if (status == 0 && !file_is_stranded(f))
+        note_success(r, state);
+    bool must_resend = is_mount && (file_is_stranded(f) || has_met_power_cut(r, state, status));
+    if (status != 0 && !must_resend)
+        note_failure(r, state, status);
     read_ahead_drop(fd, offset, offset + r->io.length);
+    if (is_mount && (status == 0 || must_resend))
+        write_buf_keep_run(w, &r->pieces);
+    else
+        write_buf_end_run(w, &r->pieces);
     free_request(r);
     window_tidy(w);
+    if (must_resend) {
+        resend_after_power_cut(f);
+        resend_resume(fd);
+    }
     resume_senders(data, status == 0); /* first, or busy files would keep the capacity */
     write_send(fd);
     flush_resume(fd);
+    write_room_note_kept(fd);
     file_drop(f);
     write_send_others(data);
 }
@@ -319,8 +258,7 @@ static bool has_unsent(const struct file_data *fd, uint32_t chunk)
 }
 
 /* The first write to a chunk that is not in the map creates it. All requests that race to create it
- * must name the same generation. If a close has already returned (`is_promised`), the request has
- * practically no deadline. */
+ * must name the same generation. */
 static void start_request(struct write_request *r)
 {
     struct file_data *fd = r->window->fd;
@@ -328,7 +266,7 @@ static void start_request(struct write_request *r)
     const struct piece *first = CONTAINER_OF(r->pieces.next, struct piece, node);
     const struct piece *last = CONTAINER_OF(r->pieces.previous, struct piece, node);
     struct chunk_place place = file_locate(f, first->offset);
-    struct chunk_state *state = chunk_state_get(fd->chunks, place.id.index);
+    struct chunk_state *state = chunk_state_get(&fd->chunks, place.id.index);
     if (!place.exists)
         place.id.generation = state->creating ? state->generation : f->attr.chunk_generation;
     state->generation = place.id.generation;
@@ -340,7 +278,7 @@ static void start_request(struct write_request *r)
         .layout = place.layout,
         .offset = place.offset,
         .length = (uint32_t)(last->offset + last->size - first->offset),
-        .deadline_ms = f->is_promised ? queue_deadline() : 0,
+        .deadline_ms = client_is_mount(f->c) ? queue_deadline() : 0,
         .done = on_written,
         .progress = on_progress,
     };
@@ -365,7 +303,7 @@ static bool chunk_may_send(const struct window *w)
     if (w->fd->fail_floor != UINT64_MAX)
         return true;
     uint32_t index = (uint32_t)(w->index / (CHUNK_SIZE / WINDOW_SIZE));
-    return chunk_state_get(w->fd->chunks, index)->flying < CHUNK_FLYING_MAX;
+    return chunk_state_get(&w->fd->chunks, index)->flying < CHUNK_FLYING_MAX;
 }
 
 static void send_window(struct window *w)
@@ -392,8 +330,8 @@ static void send_window(struct window *w)
 void write_send(struct file_data *fd)
 {
     struct client *c = fd->f->c;
-    if (c->closing || c->session.id == 0)
-        return; /* nothing leaves without a session: it is opened again, or the data abandoned */
+    if (c->closing || c->session.id == 0 || file_is_stranded(fd->f))
+        return;
     if (fd->push)
         LIST_EACH(node, &fd->windows_unsent) {
             if (!may_send(fd))
@@ -413,32 +351,26 @@ void write_send(struct file_data *fd)
         list_append(&c->data->senders, &fd->sender_node);
 }
 
+void write_send_cancel(struct file_data *fd)
+{
+    MAP_EACH(e, &fd->windows) {
+        struct window *w = e->value;
+        LIST_EACH_OF(struct write_request, r, &w->requests, node) {
+            subtract_flying(r);
+            chunk_io_cancel(&r->io);
+            write_buf_keep_run(w, &r->pieces);
+            free_request(r);
+        }
+    }
+    list_remove(&fd->sender_node);
+    CHECK(fd->request_count == 0 && fd->flying_bytes == 0);
+}
+
 /* Drops all buffered data of the file, cancels its requests, and fails its waiting writers. */
 void write_send_abandon(struct file_data *fd, int status)
 {
-    struct client_data *data = fd->f->c->data;
+    write_send_cancel(fd);
     write_buf_drop_all(fd);
-    MAP_EACH(e, &fd->windows) {
-        struct window *w = e->value;
-        while (!list_empty(&w->requests)) {
-            struct write_request *r = CONTAINER_OF(w->requests.next, struct write_request, node);
-            subtract_flying(r);
-            chunk_io_cancel(&r->io);
-            free_request(r);
-        }
-        map_remove(&fd->windows, w->index);
-        free(w);
-    }
-    CHECK(fd->piece_count == 0 && fd->buffered_bytes == 0 && fd->request_count == 0 &&
-          fd->flying_bytes == 0);
-    list_remove(&fd->sender_node);
-    list_remove(&fd->dirty_node);
-    LIST_EACH_OF(struct room_waiter, waiter, &data->room_waiters, node) {
-        if (waiter->fd != fd)
-            continue;
-        list_remove(&waiter->node);
-        waiter->done(waiter->arg, status);
-        file_drop(fd->f); /* the caller has a reference, too */
-        free(waiter);
-    }
+    CHECK(fd->windows.count == 0 && fd->buffered_bytes == 0 && fd->kept_bytes == 0);
+    write_room_abandon(fd, status);
 }

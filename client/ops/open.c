@@ -136,8 +136,6 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
 {
     o->file->is_opened = true;
     o->opened.created = r->created != 0;
-    if (r->created)
-        o->file->created_generation = r->attr.chunk_generation;
     file_absorb(o->c, &r->attr, leased_at);
     file_note_writable(o->file, r->writable_epoch);
     bool is_whole = r->chunk_total <= r->chunks.count;
@@ -327,7 +325,6 @@ void client_release(struct client_handle *h)
     list_remove(&h->node);
     locks_release(h);
     keep_no_more(f->c, KEPT_HANDLE, h->number);
-    rewrite_release(f);
     if (f->dirty && list_empty(&f->handles))
         file_data_flush(f, FLUSH_CLOSE, client_deadline(f->c), flush_nobody_waits, NULL);
     if (h->uses == 0)

@@ -32,10 +32,6 @@
 
 #include "common/base/banned.h"
 
-/* A program that replaces one file with a new one will replace more, as rsync does. So the mount
- * syncs this many of the next new files at their close, in the background. */
-enum { SYNCED_CLOSES = 4 };
-
 /* A rename that may replace a file, from step 2 to step 7. */
 struct rename {
     struct client *c;
@@ -109,7 +105,7 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
 static bool may_have_unsynced(const struct client *c)
 {
     const struct client_inodes *all = &c->inodes;
-    return all->aging_count + all->file_count + all->error_count + all->loss_bits.count != 0;
+    return all->file_count + all->error_count + all->loss_bits.count != 0;
 }
 
 static void find_source(struct rename *r)
@@ -175,11 +171,9 @@ static bool queue_behind_sync(struct rename *r)
 
 static void check_source(struct rename *r)
 {
-    if (inode_is_made_here(r->c, r->source))
-        r->c->behind.synced_closes = SYNCED_CLOSES;
     if (queue_behind_sync(r))
         return;
-    if (r->is_second_try || unsynced_has(r->c, r->source) || unreported_loss(r) != 0)
+    if (r->is_second_try || file_may_be_unsynced(r->c, r->source) || unreported_loss(r) != 0)
         find_new_name(r);
     else
         end_sync(r, 0);

@@ -294,7 +294,6 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     struct client_file *f = file_get(c, attr.inode);
     file_note_writable(f, c->pause.snapshot_epoch);
     f->attr = attr;
-    f->created_generation = attr.chunk_generation;
     f->owner->directory = parent;
     CHECK(file_map_install(f, &(struct msg_meta_open_r){.attr = attr}) == 0);
     delegs_opened(c, attr.inode, DELEG_MODE_WRITE, true);

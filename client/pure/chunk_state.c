@@ -33,30 +33,55 @@ struct chunk_state *chunk_state_get(struct chunk_states *states, uint32_t index)
     return *at;
 }
 
-/* Keeps the epoch of the oldest unsynced change. Epochs of different layouts cannot be compared, so
- * a new layout starts afresh. `is_forgotten` lasts only until a sync has cleared `unsynced`. */
-void chunk_state_unsynced(struct chunk_state *state, uint8_t layout, uint64_t epoch)
+void chunk_state_unsynced(struct chunk_state *state, uint64_t epoch)
 {
-    if (!state->unsynced || layout != state->unsynced_layout || epoch < state->unsynced_epoch)
+    if (state->unsynced_epoch == 0 || epoch < state->unsynced_epoch)
         state->unsynced_epoch = epoch;
-    state->unsynced_layout = layout;
-    state->is_forgotten = state->unsynced && state->is_forgotten;
-    state->unsynced = true;
 }
 
-void chunk_states_close(struct chunk_states *states)
+void chunk_state_grows(struct chunk_state *state, uint32_t length)
+{
+    if (!state->has_grown)
+        state->synced_length = length;
+    state->has_grown = true;
+}
+
+void chunk_state_synced(struct chunk_state *state, uint32_t synced, uint32_t length)
+{
+    if (!state->has_grown || synced < state->synced_length)
+        return;
+    state->synced_length = synced;
+    state->has_grown = length > synced;
+}
+
+bool chunk_state_is_forgotten(const struct chunk_state *state, uint64_t forgot_epoch)
+{
+    return (state->unsynced_epoch != 0 && state->unsynced_epoch < forgot_epoch) ||
+           (state->syncing_epoch != 0 && state->syncing_epoch < forgot_epoch);
+}
+
+void chunk_state_reset(struct chunk_state *state)
+{
+    *state = (struct chunk_state){.index = state->index,
+                                  .generation = state->generation,
+                                  .flying = state->flying,
+                                  .creating = state->creating};
+}
+
+static bool is_finished(const struct chunk_state *state)
+{
+    return state->flying == 0 && state->unsynced_epoch == 0 && state->syncing_epoch == 0 &&
+           !state->made && !state->blocks_new && !state->has_grown;
+}
+
+void chunk_states_tidy(struct chunk_states *states)
 {
     uint32_t count = 0;
     CHUNK_STATES_EACH(state, states) {
-        if (!state->unsynced) {
+        if (is_finished(state))
             free(state);
-            continue;
-        }
-        struct chunk_state rest = {.index = state->index};
-        chunk_state_unsynced(&rest, state->unsynced_layout, state->unsynced_epoch);
-        rest.is_forgotten = state->is_forgotten;
-        *state = rest;
-        states->items[count++] = state;
+        else
+            states->items[count++] = state;
     }
     states->count = count;
 }
@@ -67,15 +92,4 @@ void chunk_states_release(struct chunk_states *states)
         free(state);
     free(states->items);
     *states = (struct chunk_states){0};
-}
-
-void chunk_states_assert(const struct chunk_states *states, bool is_closed)
-{
-    CHECK(states->count <= states->capacity);
-    for (uint32_t i = 0; i < states->count; i++) {
-        const struct chunk_state *state = states->items[i];
-        CHECK(i == 0 || states->items[i - 1]->index < state->index);
-        CHECK(!is_closed || (state->unsynced && !state->made && !state->blocks_new &&
-                             !state->is_growing && state->flying == 0 && state->creating == 0));
-    }
 }

@@ -16,22 +16,15 @@ struct chunk_state {
     unsigned flying;   /* write requests under way */
     unsigned creating; /* those that carry CREATE */
     bool made;         /* it exists, the metadata does not know yet: until a commit succeeds */
-    bool unsynced;     /* written since its last sync */
-    uint64_t unsynced_epoch;      /* unsynced: the shard's epoch of the oldest such write */
-    uint8_t unsynced_layout;      /* and whose table that epoch is of */
+    /* The shard's epoch at the oldest write that no sync has begun to cover, and at the oldest that
+     * the sync under way covers. 0 = there is none. */
+    uint64_t unsynced_epoch, syncing_epoch;
     struct chunk_version written; /* the highest of this client's acknowledged writes */
-    bool is_forgotten;   /* unsynced: a power cut has taken such a write. This outlasts the table */
-    uint32_t blocks;     /* that have data, as its server said last */
-    bool blocks_new;     /* the metadata does not know: until a commit succeeds */
-    bool reserved_new;   /* it was made by a reservation that has not ended */
-    bool is_growing;     /* unsynced writes have made it longer, and no commit has said so */
-    uint32_t grown_from; /* is_growing: its length before them */
-    uint64_t grown_epoch; /* and the shard's epoch of the first */
-    /* The same three for what a commit must report as unsynced (client/file/sync/unflushed.c). They
-     * last until a sync or the commit has succeeded. */
-    bool is_unflushed;
-    uint32_t unflushed_from;
-    uint64_t unflushed_epoch;
+    uint32_t blocks;              /* that have data, as its server said last */
+    bool blocks_new;              /* the metadata does not know: until a commit succeeds */
+    bool reserved_new;            /* it was made by a reservation that has not ended */
+    bool has_grown;               /* beyond synced_length, which is all that a commit may name */
+    uint32_t synced_length;
 };
 
 /* Owns its states: at most one for each chunk, sorted by index. All zero is empty. */
@@ -46,15 +39,20 @@ struct chunk_states {
         for (struct chunk_state * state;                                            \
              state##_at < (states)->count && ((state) = (states)->items[state##_at++], true);)
 
-/* Finds or adds it. The pointer is valid until chunk_states_close or chunk_states_release. */
+/* Finds or adds it. The pointer is valid until chunk_states_tidy or chunk_states_release. */
 struct chunk_state *chunk_state_get(struct chunk_states *states, uint32_t index);
-/* A change awaits a sync. It took effect in that epoch of the chunk's shard, in the table of so
- * many copies. */
-void chunk_state_unsynced(struct chunk_state *state, uint8_t layout, uint64_t epoch);
-/* The file is closed. Keeps only what a later sync needs: another mount may change all else. */
-void chunk_states_close(struct chunk_states *states);
+/* A change awaits a sync. It took effect in that epoch of the chunk's shard. */
+void chunk_state_unsynced(struct chunk_state *state, uint64_t epoch);
+/* A write makes the chunk longer than `length`. */
+void chunk_state_grows(struct chunk_state *state, uint32_t length);
+/* The first `synced` bytes of a chunk with this `length` are on the disks. */
+void chunk_state_synced(struct chunk_state *state, uint32_t synced, uint32_t length);
+/* True if a power cut may have taken a change: its shard has forgotten the epochs below this. */
+bool chunk_state_is_forgotten(const struct chunk_state *state, uint64_t forgot_epoch);
+/* Forgets all but the requests in flight. */
+void chunk_state_reset(struct chunk_state *state);
+/* Frees the states that have nothing unfinished. */
+void chunk_states_tidy(struct chunk_states *states);
 void chunk_states_release(struct chunk_states *states);
-/* Ends the process if the order is broken, or if closed states have more than a sync needs. */
-void chunk_states_assert(const struct chunk_states *states, bool is_closed);
 
 #endif

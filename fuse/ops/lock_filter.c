@@ -9,7 +9,10 @@
  *      inquiry is repeated. If an inquiry takes longer than PATIENCE_MS, all waiting requests are
  *      refused.
  *   4. The request is kept in the map `running` until its reply. The reply -ERR_ASK_AGAIN sends it
- *      back to step 2. A handover also takes the unanswered requests from that map. */
+ *      back to step 2. A handover also takes the unanswered requests from that map.
+ *
+ * The client resends the writes of a lost session only if no holder has made them. Its *question*
+ * about a writer takes steps 2 and 3, as if that thread wanted to change the file again. */
 #include "fuse/ops/lock_filter.h"
 
 #include <fcntl.h>
@@ -42,6 +45,7 @@ struct kept {
     const uint8_t *request; /* in the block */
     size_t size;
     bool is_interrupted; /* the kernel has said so, and does not say it again */
+    bool is_question;    /* of the client; the request is only a header */
 };
 
 /* All that the worker sees. */
@@ -195,8 +199,19 @@ static void inquire(struct work *work)
         *known = now;
 }
 
+static void answer(const struct lock_filter *f, struct kept *take_k, bool holds)
+{
+    uint64_t inode = header_of(take_k->request).nodeid;
+    kept_destroy(take_k);
+    client_judge_writers(f->m->client, inode, holds);
+}
+
 static void refuse(struct lock_filter *f, struct kept *take_k)
 {
+    if (take_k->is_question) {
+        answer(f, take_k, true);
+        return;
+    }
     f->fail(f->m, take_k->block, take_k->request, take_k->size);
     kept_destroy(take_k);
 }
@@ -218,6 +233,10 @@ static bool note_interrupt(struct lock_filter *f, uint64_t unique)
 /* A request that runs again gets its interrupt again, or its caller could not be killed. */
 static void pass(struct lock_filter *f, struct kept *take_k)
 {
+    if (take_k->is_question) {
+        answer(f, take_k, false);
+        return;
+    }
     uint64_t unique = header_of(take_k->request).unique;
     const struct interrupt again = {{.len = sizeof again, .opcode = FUSE_INTERRUPT}, {unique}};
     f->process(f->m, take_k->block, take_k->request, take_k->size);
@@ -313,9 +332,9 @@ static void on_advance(void *arg)
         struct kept *k = CONTAINER_OF(f->waiting.next, struct kept, node);
         struct client_lost_lock *lost;
         unsigned count = locks_against(f, k->request, k->size, &lost);
-        if (count == 0)
+        if (count == 0 && !k->is_question) /* else the locks that it is about are released */
             pass(f, k);
-        else if (ensure_pool(f))
+        else if (count > 0 && ensure_pool(f))
             ask(f, k, lost, count);
         else
             refuse(f, k); /* as when the answer does not come */
@@ -339,6 +358,19 @@ static void hold(struct lock_filter *f, struct kept *take_k)
 {
     list_append(&f->waiting, &take_k->node);
     loop_defer_schedule(&f->advance);
+}
+
+static void on_question(void *arg, const struct client_handle *h)
+{
+    const struct open_file *file = client_handle_user(h);
+    const struct fuse_in_header header = {
+        .len = sizeof header,
+        .opcode = FUSE_FALLOCATE,
+        .nodeid = client_handle_inode(h),
+        .pid = (uint32_t)(file && file->writer != 0 ? file->writer : opener_of(h).id)};
+    struct kept *k = kept_create(NULL, (const uint8_t *)&header, sizeof header);
+    k->is_question = true;
+    hold(arg, k);
 }
 
 /* ---- for the mount ---- */
@@ -420,7 +452,17 @@ struct lock_filter *lock_filter_create(struct mount *m, lock_filter_fn *process,
     list_init(&f->waiting);
     loop_defer_init(&f->advance, m->loop, on_advance, f);
     loop_timer_init(&f->patience, m->loop, on_impatient, f);
+    client_on_writers(m->client, on_question, f);
     return f;
+}
+
+void lock_filter_stop(struct lock_filter *f)
+{
+    client_on_writers(f->m->client, NULL, NULL);
+    f->asked = NULL;
+    LIST_EACH_OF(struct kept, k, &f->waiting, node)
+        if (k->is_question)
+            refuse(f, k);
 }
 
 void lock_filter_destroy(struct lock_filter *f)

@@ -21,6 +21,8 @@ typedef void lock_filter_fn(struct mount *m, struct buf *block, const uint8_t *r
  * lock. */
 struct lock_filter *lock_filter_create(struct mount *m, lock_filter_fn *process,
                                        lock_filter_fn *fail);
+/* The mount has ended. The client, which may still write its files, gets its last answers. */
+void lock_filter_stop(struct lock_filter *f);
 /* Call it when the connection to the kernel has ended. Waits for the worker. */
 void lock_filter_destroy(struct lock_filter *f);
 

@@ -404,6 +404,8 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         invalidate_ranges(m->invalidations, inode, &written, 1, (struct invalidate_wait){0});
         return;
     }
+    if (!r->is_writeback)
+        r->file->writer = fuse_req_ctx(req)->pid;
     r->block = take_data(m, data, size, &r->at);
     if (r->is_direct)
         write_backs_flush_direct(r, learn_mode);

@@ -26,6 +26,7 @@ struct open_file {
     struct client_handle *handle; /* its user is this struct */
     uint64_t number;              /* by which the kernel names it, also to a successor */
     struct holder_thread opener;
+    pid_t writer;             /* the thread of the last write that was no write-back; 0 = none */
     uint32_t mode;            /* at open: set-id bits that a write has to clear */
     bool is_direct;           /* the kernel reads and writes past its pages */
     bool has_appended;        /* by a direct write */

@@ -79,7 +79,6 @@ struct call {
     struct client_append append;
     bool is_end;
     bool was_local;     /* the mount has replied at once, without a request */
-    bool was_committed; /* with a handle: at the start, the leader had all changes of that file */
     bool is_left_dirty; /* allocate: at its end, the leader lacks some change of that file */
 
     /* For mount.c: */

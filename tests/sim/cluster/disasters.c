@@ -212,11 +212,10 @@ static uint64_t last_lasting_write_us(const struct content *c, const struct view
 /* True if a chunk that the backup names may be gone, or shorter than the backup says. */
 static bool may_be_damaged(const struct content *c, const struct past *past)
 {
-    struct view until_loss = {VIEW_BACKUP, past->lost_us, past->view.to_us};
     for (const struct change *x = c->changes; x < c->changes + c->count; x++)
         if (x->kind == DID_TRUNCATE && x->deed.committed_us >= past->view.from_us)
             return true;
-    return c->gone_us != NEVER || content_may_have_lost_end(c, &until_loss);
+    return c->gone_us != NEVER;
 }
 
 /* F7: a file with a new mtime has all bytes that were overwritten, and so has one age. */
@@ -238,20 +237,15 @@ static void check_overwrites(struct step *step, struct handle handle, const stru
         }
 }
 
-static void check_unreadable(struct step *step, struct handle handle, const struct content *c,
-                             const struct past *past, const json_t *damage, const char *name)
+static void check_unreadable(const struct content *c, const struct past *past, const json_t *damage,
+                             const char *name)
 {
-    struct view since = {VIEW_BACKUP, past->view.from_us, NEVER};
     bool is_listed = is_damaged(damage, c->inode), is_gone = may_be_damaged(c, past);
     if (is_listed && rot_has_ruined(c->inode))
         return;
-    excuse(is_listed && (is_gone || content_may_have_lost_end(c, &since))
-               ? EXCUSE_damaged_by_restore
-               : NO_DOUBT,
+    excuse(is_listed && is_gone ? EXCUSE_damaged_by_restore : NO_DOUBT,
            "the restored %s (inode %" PRIx64 ") cannot be read, and is %s as damaged", name,
            c->inode, is_listed ? "listed" : "not listed");
-    if (!is_gone)
-        CHECK(read_certain_bytes(step, handle, c, &since, name));
 }
 
 /* Returns NULL if the name leads to no file. */
@@ -281,7 +275,7 @@ static void check_file(const struct shelf *shelf, const struct file *f, const st
     CHECK(step_call(&step, open));
     int status = read_content(&step, open->handle, c, &past->view, &since, f->name);
     if (status != 0)
-        check_unreadable(&step, open->handle, c, past, damage, f->name);
+        check_unreadable(c, past, damage, f->name);
     else if (attr.mtime_ns > past->listed_after_ns && attr.mtime_ns <= past->last_try_ns + 1 &&
              !may_be_damaged(c, past) && watch_moved_us(c->inode) < past->view.from_us)
         check_overwrites(&step, open->handle, c, past, f->name);

@@ -8,7 +8,6 @@
 #include "common/base/chunk.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/mount.h"
-#include "tests/sim/cluster/watch.h"
 
 #define EACH_CHANGE_BACKWARDS(item, c)                                        \
     for (struct change *item = (c)->count ? (c)->changes + (c)->count : NULL; \
@@ -16,23 +15,29 @@
 
 /* ---- doubt ---- */
 
-/* Cairn notes each loss of a shard's page caches in its table, before it serves that shard again.
- * The oracle excuses nothing without that note. Nor does a loss count once the leader's clean index
- * has passed the change's commit: the mount then forgets the change, and could not report it (D33).
- */
-static bool has_met_power_cut(const struct deed *d, const struct content *c, uint64_t until_us)
-{
-    uint64_t flushed_us = d->later_index != 0 ? watch_flushed_us(d->later_index) : NEVER;
-    return watch_has_forgotten(c->inode, c->is_wide ? 2 : 1, d->begun_us,
-                               flushed_us < until_us ? flushed_us : until_us);
-}
-
 static bool has_lost_session(const struct deed *d, uint64_t at_us)
 {
     return d->committed_us >= at_us && d->client && mount_has_lost_since(d->client, d->begun_us);
 }
 
-/* `c` is NULL for a naming, which no power cut can take. */
+static bool has_outlived_mount(const struct deed *d)
+{
+    return d->client && d->life != mount_life(d->client);
+}
+
+/* P1: a mount that lives sends its writes again, so in a healed cluster they are all there. */
+static bool may_be_stranded(const struct deed *d, const struct view *v)
+{
+    bool is_resent = v->kind == VIEW_LIVE && site.is_calm && !has_outlived_mount(d);
+    return has_lost_session(d, v->from_us) && !is_resent;
+}
+
+static bool may_be_dropped(const struct deed *d, const struct content *c)
+{
+    return d->client && mount_dropped_us(d->client, c->inode) >= d->begun_us;
+}
+
+/* `c` is NULL for a naming. No power cut of the servers gives a reason to doubt (P11). */
 static enum count doubt_of(const struct deed *d, const struct content *c, const struct view *v)
 {
     if (d->ended_us >= v->from_us)
@@ -43,13 +48,10 @@ static enum count doubt_of(const struct deed *d, const struct content *c, const 
         return EXCUSE_failed_change;
     if (d->committed_us >= v->from_us && v->kind == VIEW_BACKUP)
         return EXCUSE_not_in_backup;
-    if (has_lost_session(d, v->from_us))
-        return EXCUSE_lost_with_session;
-    if (c && d->client && mount_dropped_us(d->client, c->inode) >= d->begun_us)
+    if (c && may_be_dropped(d, c))
         return EXCUSE_dropped_write;
-    /* P11: no later power cut changes a snapshot. */
-    if (c && has_met_power_cut(d, c, v->kind == VIEW_SNAPSHOT ? v->to_us : NEVER))
-        return EXCUSE_lost_with_power;
+    if (c ? may_be_stranded(d, v) : has_lost_session(d, v->from_us))
+        return EXCUSE_lost_with_session;
     return NO_DOUBT;
 }
 
@@ -71,18 +73,24 @@ enum count content_doubt(const struct content *c, const struct view *v)
     return NO_DOUBT;
 }
 
-static bool may_be_torn(const struct content *c, const struct change *change, const struct view *v)
+/* The creation of a file goes with the queue of its session. */
+static bool may_lack_name(const struct content *c, const struct machine *client)
 {
-    const struct deed *d = &change->deed;
-    return is_seen(d, v) && has_met_power_cut(d, c, NEVER) && d->synced_us >= v->from_us;
+    return c->gone_us != NEVER || mount_last_lost_changes_us(client) >= c->created_us;
 }
 
-bool content_may_have_lost_end(const struct content *c, const struct view *v)
+bool content_is_contested(const struct content *c, const struct machine *client)
 {
+    uint64_t oldest_us = NEVER;
+    EACH_CHANGE_BACKWARDS(change, c) {
+        const struct deed *d = &change->deed;
+        if (d->client == client && d->committed_us == NEVER && !has_outlived_mount(d))
+            oldest_us = d->begun_us;
+    }
     EACH_CHANGE_BACKWARDS(change, c)
-        if (change->kind == DID_WRITE && may_be_torn(c, change, v))
+        if (change->deed.client != client && change->deed.ended_us >= oldest_us)
             return true;
-    return false;
+    return may_lack_name(c, client);
 }
 
 bool file_is_settled(const struct file *f)
@@ -99,7 +107,8 @@ struct content *content_create(void)
 {
     static uint32_t last_tag;
     struct content *c = xmalloc(sizeof *c);
-    *c = (struct content){.tag = ++last_tag, .gone_us = NEVER, .older = last_content};
+    *c = (struct content){
+        .tag = ++last_tag, .created_us = world_now_us(), .gone_us = NEVER, .older = last_content};
     if (world_one_in(2)) {
         static const unsigned sizes[] = {64, 512, BLOCK_SIZE, RECORD_BYTES_MAX};
         c->record_bytes = sizes[world_below(sizeof sizes / sizeof sizes[0])];
@@ -160,7 +169,8 @@ struct naming *file_rename(struct file *f, struct machine *client, struct conten
 void content_failed(struct content *c)
 {
     EACH_CHANGE_BACKWARDS(change, c)
-        change->deed.has_failed |= change->deed.synced_us == NEVER;
+        change->deed.has_failed |=
+            change->deed.synced_us == NEVER && may_be_dropped(&change->deed, c);
 }
 
 static bool is_own(const struct deed *d, const struct machine *client)
@@ -175,17 +185,6 @@ static void commit(struct deed *d, const struct machine *client, uint64_t since_
         d->committed_us = world_now_us();
 }
 
-void content_logged(struct content *c, const struct machine *client, uint64_t since_us)
-{
-    struct view now = view_of_now();
-    EACH_CHANGE_BACKWARDS(change, c) {
-        struct deed *d = &change->deed;
-        if (d->later_index == 0 && d->ended_us <= since_us && is_own(d, client) &&
-            doubt_of(d, c, &now) == NO_DOUBT)
-            d->later_index = watch.index + 1;
-    }
-}
-
 void file_committed(struct file *f, struct machine *client, uint64_t since_us)
 {
     for (struct naming *n = f->naming; n && n->deed.committed_us == NEVER; n = n->before)
@@ -194,7 +193,6 @@ void file_committed(struct file *f, struct machine *client, uint64_t since_us)
         return;
     EACH_CHANGE_BACKWARDS(change, f->naming->content)
         commit(&change->deed, client, since_us);
-    content_logged(f->naming->content, client, since_us);
 }
 
 /* The mount that wrote must report each loss, so its fsync ends all doubt. Another mount cannot
@@ -415,12 +413,7 @@ static enum count reason_for(const struct content *c, const struct view *v, uint
             return NO_DOUBT;
         reason = graver(reason, doubt);
     }
-    if (value != 0 || !c->is_log)
-        return value == 0 ? reason : NO_DOUBT;
-    /* P11: a log has no zeros. */
-    if (v->kind == VIEW_BACKUP && content_may_have_lost_end(c, v))
-        return graver(reason, EXCUSE_damaged_by_restore);
-    return NO_DOUBT;
+    return value == 0 && !c->is_log ? reason : NO_DOUBT; /* P11: a log has no zeros */
 }
 
 static void render(const struct content *c, const struct view *v, uint64_t offset, uint8_t *into,

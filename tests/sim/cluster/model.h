@@ -19,7 +19,6 @@ struct deed {
     uint64_t begun_us, ended_us;
     uint64_t committed_us; /* it survives its mount */
     uint64_t synced_us;    /* it survives a power cut */
-    uint64_t later_index;  /* of a log entry after its commit; 0 = not known */
     bool has_failed;       /* a program was told that it may be lost */
 };
 
@@ -55,7 +54,8 @@ struct content {
     unsigned record_bytes;   /* not 0: its writes are whole records of this size, */
     enum style record_style; /* in this style */
     const struct content *source; /* of a clone */
-    uint64_t gone_us;             /* when it first lost a name; or NEVER */
+    uint64_t created_us;
+    uint64_t gone_us; /* when it first lost a name; or NEVER */
     struct change *changes;
     unsigned count;
     const struct content *older; /* the one that was created before it */
@@ -89,13 +89,10 @@ void deed_end(struct deed *deed, bool has_succeeded);
 struct change *content_add(struct content *c, struct change change);
 struct naming *file_rename(struct file *f, struct machine *client, struct content *to);
 
-/* A call on the file has failed. So its changes may be lost, unless they were synced. */
+/* A call on the file has failed. So a later fsync proves nothing of what its mount has dropped. */
 void content_failed(struct content *c);
 /* The client has closed the file and synced its directory. Those calls began at `since_us`. */
 void file_committed(struct file *f, struct machine *client, uint64_t since_us);
-/* The leader has the commit of the client's changes that had ended at `since_us`. No program knows
- * that, so it ends no doubt before they are flushed. */
-void content_logged(struct content *c, const struct machine *client, uint64_t since_us);
 /* An fsync of the client has succeeded. */
 void file_synced(struct file *f, struct content *c, struct machine *client, uint64_t since_us);
 /* Its mount has synced the change by itself. That ends no doubt, because it reports no loss. */
@@ -118,9 +115,8 @@ void content_sizes(const struct content *c, const struct view *v, uint64_t *ret_
                    uint64_t *ret_most);
 /* Why some change of the content is in doubt, or NO_DOUBT. */
 enum count content_doubt(const struct content *c, const struct view *v);
-/* True if a power cut may have taken an unsynced write, and so the end of a chunk. The leader cuts
- * such a file; a restore does not. */
-bool content_may_have_lost_end(const struct content *c, const struct view *v);
+/* True if another client may have changed or removed it since an uncommitted change of this one. */
+bool content_is_contested(const struct content *c, const struct machine *client);
 /* True if the file's last naming is certain. */
 bool file_is_settled(const struct file *f);
 

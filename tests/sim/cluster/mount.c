@@ -9,6 +9,7 @@
 #include "metaserver/leases/leases.h"
 #include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/probe.h"
+#include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/watch.h"
@@ -23,10 +24,11 @@
 static struct mount {
     bool is_up;
     unsigned life, relayed_count;
-    uint64_t session, lost_us, last_dropped_us;
+    uint64_t session, lost_us, lost_changes_us, last_dropped_us;
     uint64_t synced_us; /* when the last sync began that has succeeded */
     uint64_t timeout_ms;
     enum count reason_to_expire; /* why this session has ended, or is going to */
+    enum count session_reason;   /* why the last one has */
     struct {
         uint64_t session, term;
         enum count reason;
@@ -86,6 +88,8 @@ int mount_call(struct machine *client, struct call *call)
                call->kind == CALL_append ? call->append.offset : call->offset, call->size,
                call->flags, call->status ? err_name(call->status) : "ok", call->attr.inode,
                world_now_us() - begun_us);
+    if (call->status == -ERR_ASK_AGAIN && m->lost_us < begun_us)
+        return mount_call(client, call); /* as the FUSE layer does */
     if (call->status == 0) {
         m->synced_us = call->kind == CALL_sync ? begun_us : m->synced_us;
         uses_on_call(call);
@@ -124,6 +128,11 @@ bool mount_has_lost_since(const struct machine *client, uint64_t since_us)
 uint64_t mount_dropped_us(const struct machine *client, uint64_t inode)
 {
     return (uintptr_t)map_get(&mount_of(client->host)->dropped, inode);
+}
+
+uint64_t mount_last_lost_changes_us(const struct machine *client)
+{
+    return mount_of(client->host)->lost_changes_us;
 }
 
 uint64_t mount_last_dropped_us(const struct machine *client)
@@ -256,8 +265,35 @@ static void judge_lost_session(struct mount *m)
                                                    : reason_for_silence(site.clients[i]),
                    "%s has lost its session, although it could reach the leader",
                    site.clients[i]->host->name);
+    m->session_reason = m->reason_to_expire;
     m->reason_to_expire = NO_DOUBT;
     m->session = 0; /* the end of the next call tells the new one */
+}
+
+/* ---- data is dropped only for a reason (P1) ---- */
+
+static enum count reason_to_drop(const struct mount *m, const struct machine *client,
+                                 const struct client_news *news)
+{
+    const struct content *c = content_with(news->inode);
+    if (news->status == -ERR_NO_SPACE)
+        return EXCUSE_no_space;
+    if (rot_has_hit(news->inode))
+        return EXCUSE_dropped_write; /* a write into a part of a lost block */
+    if (m->session_reason == EXCUSE_session_of_the_past || !m->is_up)
+        return EXCUSE_dropped_write; /* a successor reports what its predecessor had */
+    /* Only the model knows who else has changed a file. The locks have files of their own. */
+    return m->lost_us != 0 && (!c || content_is_contested(c, client)) ? EXCUSE_dropped_write
+                                                                      : NO_DOUBT;
+}
+
+static void judge_drop(const struct mount *m, const struct client_news *news)
+{
+    for (unsigned i = 0; i < site.client_count; i++)
+        if (mount_of(site.clients[i]->host) == m)
+            excuse(reason_to_drop(m, site.clients[i], news),
+                   "%s has dropped accepted data of %" PRIx64 ": %s", site.clients[i]->host->name,
+                   news->inode, err_name(news->status));
 }
 
 /* ---- for the image ---- */
@@ -310,7 +346,10 @@ void probe_news(const struct client_news *news)
         if (site.is_calm)
             world_fail("a mount has lost its session without a fault");
         m->lost_us = world_now_us();
+        if (news->event == CLIENT_CHANGES_LOST)
+            m->lost_changes_us = m->lost_us;
     } else if (news->event == CLIENT_DATA_DROPPED) {
+        judge_drop(m, news);
         world_note("data of %" PRIx64 " is dropped: %s", news->inode, err_name(news->status));
         (void)map_put(&m->dropped, news->inode, (void *)(uintptr_t)NEVER);
         m->last_dropped_us = world_now_us();

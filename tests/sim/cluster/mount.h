@@ -21,6 +21,8 @@ bool mount_has_lost_since(const struct machine *client, uint64_t since_us);
 /* Until when the mount may have dropped data of this file; 0 = never. It logs only the first drop,
  * so the answer is NEVER until an fsync has reported that. */
 uint64_t mount_dropped_us(const struct machine *client, uint64_t inode);
+/* When it last lost changes of its write-behind queue; 0 = never. */
+uint64_t mount_last_lost_changes_us(const struct machine *client);
 /* When it last logged a drop of any file. */
 uint64_t mount_last_dropped_us(const struct machine *client);
 /* True if no sync has succeeded since then, so that the next one may report the drop. */

@@ -205,7 +205,6 @@ static void start_on_file(struct call *call, const struct client_caller *who)
                                .owner = call->tag,
                                .first = call->offset,
                                .last = call->size ? call->offset + call->size - 1 : LOCK_END};
-    call->was_committed = !h->file->dirty && client->queue.added == client->queue.answered;
     switch (call->kind) {
     case CALL_read:
         return client_read_direct(h, call->offset, call->size, on_read, call);

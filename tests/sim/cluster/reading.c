@@ -62,44 +62,6 @@ int read_content(struct step *step, struct handle handle, const struct content *
     return status;
 }
 
-/* ---- a file with a lost end ---- */
-
-/* The end of the run of bytes from `offset` on that have a duty, or have none. */
-static uint64_t run_end(const struct content *c, const struct view *v, uint64_t offset,
-                        uint64_t limit)
-{
-    bool has_duty = content_must_be_readable(c, v, offset);
-    while (offset < limit && content_must_be_readable(c, v, offset) == has_duty)
-        offset++;
-    return offset;
-}
-
-static bool read_run(struct step *step, struct handle handle, const struct content *c,
-                     const struct view *v, uint64_t from, uint64_t to, const char *where)
-{
-    const struct view *past = v->kind == VIEW_LIVE ? NULL : v;
-    int status = read_range(step, handle, c, past, past, from, to - from, where);
-    if (status == 0 || !step->is_calm)
-        return status == 0;
-    excuse(NO_DOUBT,
-           "%s (inode %" PRIx64 "): the acknowledged bytes %" PRIu64 " to %" PRIu64
-           " cannot be read: %s",
-           where, c->inode, from, to, err_name(status));
-    return true;
-}
-
-bool read_certain_bytes(struct step *step, struct handle handle, const struct content *c,
-                        const struct view *v, const char *where)
-{
-    for (unsigned i = 0; i < window_count(c); i++)
-        for (uint64_t at = window_start(i), limit = at + WINDOW_BYTES, end; at < limit; at = end) {
-            end = run_end(c, v, at, limit);
-            if (content_must_be_readable(c, v, at) && !read_run(step, handle, c, v, at, end, where))
-                return false;
-        }
-    return true;
-}
-
 /* ---- files ---- */
 
 static bool has_changed_since(const struct file *f, const struct content *c, uint64_t since_us)

@@ -25,8 +25,5 @@ bool read_snapshot(struct step *step, const struct snapshot *snapshot);
  * be NULL for the live file. Returns the status of a read that has failed, or 0. */
 int read_content(struct step *step, struct handle handle, const struct content *c,
                  const struct view *sizes, const struct view *bytes, const char *where);
-/* For a file with a lost end: reads each byte that is certain. Returns whether it could. */
-bool read_certain_bytes(struct step *step, struct handle handle, const struct content *c,
-                        const struct view *v, const char *where);
 
 #endif

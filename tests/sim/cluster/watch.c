@@ -24,25 +24,12 @@ static struct {
     size_t count;
 } clean;
 static struct map lost_sessions, moved_files;
-static struct bytes forgot_us[SHARD_COUNT_MAX]; /* by shard, of all tables: the times */
 static uint64_t changed_us[TARGET_COUNT_MAX];   /* by target id */
 static uint64_t activated_us[TARGET_COUNT_MAX]; /* the same: when its last drain has ended */
 
 bool watch_is_session_lost(uint64_t session)
 {
     return map_get(&lost_sessions, session) != NULL;
-}
-
-bool watch_has_forgotten(uint64_t inode, unsigned chunk_count, uint64_t from_us, uint64_t to_us)
-{
-    for (uint32_t index = 0; index < chunk_count; index++) {
-        const struct bytes *times =
-            &forgot_us[ring_shard_of_chunk(inode, index, watch.table.shard_count)];
-        for (size_t at = times->size; at > 0 && load_u64(times->data + at - 8) >= from_us; at -= 8)
-            if (load_u64(times->data + at - 8) <= to_us)
-                return true;
-    }
-    return false;
 }
 
 void probe_clean_index(uint64_t index)
@@ -64,18 +51,6 @@ uint64_t watch_flushed_us(uint64_t index)
             high = middle;
     }
     return low < clean.count ? clean.steps[low].at_us : NEVER;
-}
-
-static void forget_in_shard(uint32_t number)
-{
-    watch.forgot_us = world_now_us();
-    put_u64(&forgot_us[number], watch.forgot_us);
-}
-
-static void forget_in_all_shards(void)
-{
-    for (uint32_t i = 0; i < watch.table.shard_count; i++)
-        forget_in_shard(i);
 }
 
 uint64_t watch_moved_us(uint64_t inode)
@@ -396,7 +371,7 @@ static void see_shard(uint32_t number, const struct shard *before, const struct 
             !may_have_forgotten(s, copies))
             world_fail("shard %u counts its page caches as lost, and no member has lost one",
                        number);
-        forget_in_shard(number);
+        watch.forgot_us = world_now_us();
         count(EVENT_cache_forgotten);
     }
     if (before->move.incoming == 0 && s->move.incoming != 0)
@@ -523,7 +498,7 @@ void probe_applied(uint64_t index, uint64_t term, const struct fs_command *comma
     if (command->code == MSG_session_expire && result->session_ended != 0)
         mount_on_expiry(result->session_ended, term);
     if (is_restored)
-        forget_in_all_shards();
+        watch.forgot_us = world_now_us();
     if (is_restored || table->version != watch.table.version)
         see_table(table, !is_restored);
 }

@@ -17,8 +17,6 @@ extern struct watch {
 } watch;
 
 bool watch_is_session_lost(uint64_t session);
-/* True if a shard of the file's first chunks has lost all its page caches in that time. */
-bool watch_has_forgotten(uint64_t inode, unsigned chunk_count, uint64_t from_us, uint64_t to_us);
 /* When the leader's clean index first reached this log index; NEVER if it has not. */
 uint64_t watch_flushed_us(uint64_t index);
 /* When the file was last given another number of replicas; 0 = never. */

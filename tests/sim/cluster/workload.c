@@ -94,18 +94,7 @@ static enum count reason_for_error(const struct step *step, const struct call *c
         fault = reason_for_damage(step, file);
     if (fault != NO_DOUBT)
         return fault;
-    /* A sync reports the losses of all files that the mount has written, and a rename those of its
-     * file. A chunk that a power cut has taken as a whole gives -ERR_LOST_CHUNK, also EIO. */
-    if (status == -ERR_FORGOTTEN && watch.forgot_us != 0 && call->kind == CALL_sync)
-        return EXCUSE_old_error;
-    if ((status == -ERR_FORGOTTEN || status == -ERR_LOST_CHUNK) &&
-        (call->kind == CALL_rename || call->kind == CALL_sync) && watch.forgot_us >= step->begun_us)
-        return EXCUSE_old_error;
-    if (status == -ERR_FORGOTTEN && call->kind == CALL_fsync && watch.forgot_us >= step->begun_us)
-        return EXCUSE_lost_with_power;
-    if (status == -ERR_LOST_CHUNK && call->kind != CALL_read && watch.forgot_us != 0 &&
-        mount_dropped_us(step->client, file) >= watch.forgot_us)
-        return EXCUSE_old_error; /* a power cut has taken a chunk that was not yet committed */
+    /* A sync reports the losses of all files that the mount has written. */
     if (call->kind == CALL_sync &&
         (mount_last_dropped_us(step->client) >= step->begun_us ||
          (status == -ERR_IO && mount_has_dropped_since_sync(step->client))))
@@ -113,10 +102,6 @@ static enum count reason_for_error(const struct step *step, const struct call *c
     if (status == -ERR_IO && call->kind != CALL_read &&
         mount_last_dropped_us(step->client) + SECOND > world_now_us())
         return EXCUSE_behind_lost_data;
-    /* A mount reports a power cut to the next fsync, although the write may have been flushed. */
-    if (step->content && status == -ERR_FORGOTTEN && step->content->count > 0 &&
-        watch.forgot_us >= step->content->changes[0].deed.begun_us)
-        return EXCUSE_old_error;
     return step->content && content_doubt(step->content, &now) > EXCUSE_overlap ? EXCUSE_old_error
                                                                                 : NO_DOUBT;
 }

@@ -9,23 +9,17 @@
 #include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/times.h"
 
-#define RECALL_WAIT_US (10 * SECOND) /* then a mount commits without the sync */
 enum { APPEND_BYTES_MAX = 6000 };
 enum { WRITES_TO_MARK = 5 }; /* the first may be no overwrite, and the fourth such one marks */
 
-/* After an error, all that was not synced may be lost. */
 static bool call_on_file(struct writer *w, struct call *call)
 {
     call->handle = w->handle;
     call->inode = w->step.content->inode;
-    uint64_t begun_us = world_now_us();
-    if (!step_call(&w->step, call)) {
-        content_failed(w->step.content);
-        return false;
-    }
-    if (call->was_committed)
-        content_logged(w->step.content, w->step.client, begun_us);
-    return true;
+    if (step_call(&w->step, call))
+        return true;
+    content_failed(w->step.content);
+    return false;
 }
 
 /* ---- opening and closing ---- */
@@ -78,16 +72,14 @@ bool writer_sync(struct writer *w)
     return sync_with(w, CALL(fsync, .flags = world_one_in(3)));
 }
 
-/* D36: a mount syncs the growth of an open file before it commits it, unless that takes too long.
- */
+/* D36: a mount syncs a file before another can read it. */
 void writer_show(struct writer *w)
 {
     struct content *c = w->step.content;
     struct change *append = &c->changes[c->count - 1];
     struct step other = w->step;
     other.client = site.clients[w->step.client == site.clients[0]];
-    if (read_file(&other, w->shelf->inode, w->file, NULL) &&
-        world_now_us() < append->deed.begun_us + RECALL_WAIT_US)
+    if (read_file(&other, w->shelf->inode, w->file, NULL))
         change_synced(c, append);
 }
 
