@@ -560,7 +560,7 @@ static int run_client_evict(const struct arguments *a)
             "%u sessions match %s\n  specify the session by its number; see: cairn client ls",
             count, word);
     confirm_harm(consent_of(a),
-                 fmt("%s would lose its locks and all changes that it has not synced.",
+                 fmt("%s would lose its locks, and can lose changes that it has not synced.",
                      session_label(&one, label)));
     int status = admin_do(c->admin, MESSAGE(session_evict, .evicted = one.session), &why);
     if (status != 0)
@@ -578,7 +578,7 @@ const struct command command_client_evict = {
     .name = "evict",
     .run = run_client_evict,
     .usage = "NUMBER|NAME|NAME:MOUNT [--yes]",
-    .summary = "end a session and release its locks; its unsynced data is lost",
+    .summary = "end a session and release its locks; its unsynced changes can be lost",
     .harm = "discard unsynced changes",
     .examples = "sudo cairn client evict web1:/mnt/cairn\n"
                 "sudo cairn client evict 17 --yes\n",
