@@ -590,14 +590,13 @@ bool deleg_table_drop_but(struct deleg_table *c, uint64_t session, const struct 
 bool deleg_table_must_end(struct deleg_table *c, uint64_t session, struct holder_progress progress,
                           uint64_t now_ms)
 {
-    bool is_silent = now_ms >= progress.heard_ms + HOLDER_SILENT_MS;
+    bool is_silent = deleg_table_is_too_silent(progress, now_ms);
     uint64_t since = deleg_table_wanted_since(c, session);
     if (since == 0)
         return false;
     if (is_silent)
         revoke_reads(c, session, now_ms);
-    bool is_overdue = deleg_table_is_too_silent(since, progress, now_ms);
-    is_overdue = is_overdue || deleg_table_is_stuck(since, progress, now_ms);
+    bool is_overdue = is_silent || deleg_table_is_stuck(since, progress, now_ms);
     return is_overdue && deleg_table_wanted_since(c, session) != 0;
 }
 

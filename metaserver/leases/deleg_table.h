@@ -129,7 +129,6 @@ struct holder_progress {
     uint64_t heard_ms;   /* a message came */
     uint64_t moved_ms;   /* its writes made progress, by its own word */
     uint64_t blocked_ms; /* the leader had no room for its commits, or was stalled */
-    bool is_hard;        /* no moment: it is a hard mount */
 };
 /* Checks whether others have waited too long for this session. True: the caller must end the
  * session, and then call deleg_table_drop.
@@ -140,12 +139,12 @@ struct holder_progress {
  * `moved_ms`; but HOLDER_LONGEST_MS at most. Both times begin anew at `blocked_ms`: a mount cannot
  * return a file that it cannot commit, and would lose its changes with the session (L44).
  *
- * A hard mount that is silent gets HOLDER_SLOW_MS from the request (L73). The first request for
- * a delegation counts, even if it was withdrawn. But a session ends only while one waits (L75). */
+ * The first request for a delegation counts, even if it was withdrawn. But a session ends only
+ * while one waits (L75). */
 bool deleg_table_must_end(struct deleg_table *c, uint64_t session, struct holder_progress progress,
                           uint64_t now_ms);
 /* These rules alone, for other things that a client has wanted of a session since `since_ms`. */
-bool deleg_table_is_too_silent(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms);
+bool deleg_table_is_too_silent(struct holder_progress progress, uint64_t now_ms);
 bool deleg_table_is_stuck(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms);
 /* The file is gone. Drops its delegations, unless a request waits for it. */
 void deleg_table_forget(struct deleg_table *c, uint64_t inode);

@@ -32,11 +32,9 @@ uint64_t deleg_table_wanted_since(const struct deleg_table *c, uint64_t session)
     return since;
 }
 
-bool deleg_table_is_too_silent(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms)
+bool deleg_table_is_too_silent(struct holder_progress progress, uint64_t now_ms)
 {
-    if (!progress.is_hard)
-        return now_ms >= progress.heard_ms + HOLDER_SILENT_MS;
-    return now_ms >= since_ms + HOLDER_SLOW_MS && now_ms >= progress.heard_ms + HOLDER_SLOW_MS;
+    return now_ms >= progress.heard_ms + HOLDER_SILENT_MS;
 }
 
 bool deleg_table_is_stuck(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms)

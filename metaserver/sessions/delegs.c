@@ -73,7 +73,7 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     else if (status == 0 && !may_claim(m, take_request, &ask))
         status = -ERR_BUSY;
     if (status == 0 && ask.deleg_mode == DELEG_MODE_WRITE &&
-        !write_list_lets_grow(m, ask.caller.session))
+        !previous_release_lets_write(m, ask.caller.session))
         status = -ERR_BUSY;
     if (status != 0) {
         rpc_reply_error(take_request, status, why.text, NULL);
@@ -99,14 +99,6 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     else
         sessions_closed(m, ask.caller.session);
     sessions_go_on(m);
-}
-
-bool delegs_has_claim(const struct metaserver *m, uint64_t session)
-{
-    LIST_EACH_OF(const struct waiting_claim, w, &m->sessions->waiting_claims, node)
-        if (w->claim.session == session)
-            return true;
-    return false;
 }
 
 /* Replies to a claim that the table has decided. The reply shows the file as of the grant, not
@@ -151,7 +143,8 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
     bool writes = may_write && sessions_is_tool(m, session);
     if (!sessions_exists(m, session))
         return;
-    if (may_get_delegs(m, request, session) && (!may_write || write_list_lets_grow(m, session)))
+    if (may_get_delegs(m, request, session) &&
+        (!may_write || previous_release_lets_write(m, session)))
         request->deleg_mode = deleg_table_take(m->sessions->deleg_table, session, inode,
                                                may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
     else

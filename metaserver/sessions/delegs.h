@@ -14,8 +14,6 @@ struct session_state;
 /* These handle meta_create and meta_claim. */
 void delegs_on_create(struct metaserver *m, struct rpc_request *take_request);
 void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request);
-/* True if a meta_claim of the session awaits its reply. */
-bool delegs_has_claim(const struct metaserver *m, uint64_t session);
 /* Records that the session has the inode open. Call it just before the reply to an open or create.
  * Sets request->deleg_mode to the session's delegation mode. */
 void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t inode,

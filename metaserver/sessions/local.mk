@@ -13,6 +13,7 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/locks.c %D%/locks.h \
     %D%/obstacles.c %D%/obstacles.h \
     %D%/pausing.c %D%/pausing.h \
+    %D%/previous_release.c %D%/previous_release.h \
     %D%/private_inodes.c %D%/private_inodes.h \
     %D%/quota_moves.c %D%/quota_moves.h \
     %D%/quotas.c %D%/quotas.h \
@@ -24,5 +25,4 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/state.h \
     %D%/sweep.c %D%/sweep.h \
     %D%/term.c \
-    %D%/visits.c %D%/visits.h \
-    %D%/write_lists.c
+    %D%/visits.c %D%/visits.h

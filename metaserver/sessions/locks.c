@@ -82,7 +82,7 @@ static void press_holder(struct metaserver *m, const struct fs_lock *wanted,
                          const struct fs_lock *other)
 {
     if (other->lock.kind != LOCK_DELEGATED) {
-        sessions_want_lock(m, other->session, other->inode);
+        sessions_want_lock(m, other->session);
         return;
     }
     uint64_t now = loop_now_ms();
@@ -98,9 +98,6 @@ static void press_holder(struct metaserver *m, const struct fs_lock *wanted,
         leases_recall_contents(m->sessions->leases, other->session, other->inode);
     sessions_go_on(m);
     sessions_want(m, other->session, r->since_ms);
-    /* locks_tick frees `r` when requests pause, which restarts since_ms. So also check the
-     * silence from the first request, or a dead holder might never expire (L75). */
-    sessions_want_lock(m, other->session, other->inode);
 }
 
 void locks_tick(struct metaserver *m)

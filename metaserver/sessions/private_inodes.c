@@ -434,7 +434,7 @@ static int check_batch(struct metaserver *m, const struct rpc_request *request,
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     (void)ret_pinned, (void)why;
-    if (!write_list_lets_grow(m, asker.session))
+    if (!previous_release_lets_write(m, asker.session))
         return -ERR_BUSY;
     if (private_from(m, asker.session) == 0)
         return -ERR_BUSY;

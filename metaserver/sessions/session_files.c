@@ -83,8 +83,7 @@ bool sessions_may_write_unreported(const struct metaserver *m, uint64_t inode)
 {
     MAP_EACH(e, &m->sessions->by_id) {
         const struct session_state *s = e->value;
-        bool is_in_table = s->list.is_loaded && s->list.state != WRITE_LIST_NONE;
-        if (may_have_unlisted(s, inode) && !(s->rights & CLIENT_READ_ONLY) && !is_in_table)
+        if (may_have_unlisted(s, inode) && !(s->rights & CLIENT_READ_ONLY))
             return true;
     }
     return false;

@@ -7,7 +7,7 @@
  *
  * These flags describe a session:
  * - `keeps`: it caches, with leases and delegations. A session that does not is a *tool*.
- * - `is_hard`: it is a mount with the option `hard`, which gets more time when it is silent.
+ * - `is_hard`: it is a mount with the option `hard`, whose programs outlast any outage.
  * - `reclaimed`: it has sent its set to this leader, or has begun in this term.
  * - `may_hold`: it is *unknown*, because it may still have delegations of the last leader.
  *
@@ -60,7 +60,8 @@ struct session_state *session_add(struct metaserver *m, const struct fs_session 
     s->is_mount = row->keeps && row->mount[0] != '\0';
     s->is_hard = s->is_mount && row->keeps == KEEPS_HARD;
     s->is_patient = !s->is_mount && row->keeps > KEEPS_PLAIN;
-    uint64_t timeout_ms = s->is_mount ? keeps_timeout_ms(row->keeps) : 0;
+    /* A hard mount names no timeout, so unattended work waits for it as for the default one. */
+    uint64_t timeout_ms = s->is_mount ? keeps_timeout_ms(s->is_hard ? KEEPS_PLAIN : row->keeps) : 0;
     s->patience_ms = timeout_ms < PATIENCE_MAX_MS ? timeout_ms : PATIENCE_MAX_MS;
     session_figures_init(&s->figures, row, reclaimed);
     (void)map_put(&m->sessions->by_id, row->id, s);
@@ -68,6 +69,8 @@ struct session_state *session_add(struct metaserver *m, const struct fs_session 
     if (s->may_hold)
         deleg_table_add_unknown(m->sessions->deleg_table, s->id, export_of(s->root),
                                 (s->rights & CLIENT_READ_ONLY) != 0);
+    if (!reclaimed)
+        previous_release_find_write_list(m, s);
     if (row->keeps)
         leases_session_began(m->sessions->leases, row->id, reclaimed, s->heard_ms);
     private_given(m, row->id, fs_block_of(meta_view(m), row->id), 0);
@@ -215,7 +218,6 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
         delegs_expired(m, s);
     else
         delegs_dropped(m, session);
-    map_release_and_free(&s->wanted_locks);
     free(s);
 }
 
@@ -238,7 +240,6 @@ void session_note_alive(struct metaserver *m, uint64_t session)
             s->moved_ms = s->woke_ms;
     }
     s->heard_ms = loop_now_ms();
-    map_release_and_free(&s->wanted_locks);
 }
 
 void sessions_disconnected(struct metaserver *m, uint64_t connection)
@@ -323,47 +324,30 @@ unsigned sessions_behind(const struct metaserver *m)
 
 static struct holder_progress progress_of(const struct session_state *s)
 {
-    return (struct holder_progress){.heard_ms = s->heard_ms,
-                                    .moved_ms = s->moved_ms,
-                                    .blocked_ms = s->blocked_ms,
-                                    .is_hard = s->is_hard};
+    return (struct holder_progress){
+        .heard_ms = s->heard_ms, .moved_ms = s->moved_ms, .blocked_ms = s->blocked_ms};
 }
 
-/* Another client has waited for the session since `since_ms`. Expires the session if it is silent,
- * or if it is stuck although it was recalled. */
-static void expire_if_late(struct metaserver *m, struct session_state *s, uint64_t since_ms,
-                           bool is_recalled)
+/* True if the session is silent, or stuck although another client has waited since `since_ms`. */
+static bool is_late(const struct session_state *s, uint64_t since_ms, uint64_t now)
 {
-    uint64_t now = meta_listened_ms(m, loop_now_ms());
-    bool is_slow = is_recalled && deleg_table_is_stuck(since_ms, progress_of(s), now);
-    if (is_slow || deleg_table_is_too_silent(since_ms, progress_of(s), now))
-        session_expire(m, s, "wanted");
+    return deleg_table_is_too_silent(progress_of(s), now) ||
+           deleg_table_is_stuck(since_ms, progress_of(s), now);
 }
 
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
-    if (s && !s->expiring)
-        expire_if_late(m, s, since_ms, true);
+    uint64_t now = meta_listened_ms(m, loop_now_ms());
+    if (s && !s->expiring && is_late(s, since_ms, now))
+        session_expire(m, s, "wanted");
 }
 
-/* The time of the first request for a lock of this file since the session was last heard. The map
- * has only files that the session has locked, and is emptied when it is heard again. */
-static uint64_t lock_wanted_since(struct session_state *s, uint64_t inode)
-{
-    if (!map_get(&s->wanted_locks, inode)) {
-        uint64_t *since_ms = xmalloc(sizeof *since_ms);
-        *since_ms = loop_now_ms();
-        (void)map_put(&s->wanted_locks, inode, since_ms);
-    }
-    return *(const uint64_t *)map_get(&s->wanted_locks, inode);
-}
-
-void sessions_want_lock(struct metaserver *m, uint64_t session, uint64_t inode)
+void sessions_want_lock(struct metaserver *m, uint64_t session)
 {
     struct session_state *s = session_find(m, session);
-    if (s && !s->expiring)
-        expire_if_late(m, s, s->is_hard ? lock_wanted_since(s, inode) : 0, false);
+    if (s && !s->expiring && session_silent_ms(m, s) >= HOLDER_SILENT_MS)
+        session_expire(m, s, "wanted");
 }
 
 /* True if the session has not listed its open files to this leader, or under its present lease
@@ -467,20 +451,16 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session)
 static bool is_in_others_way(const struct metaserver *m, const struct session_state *s,
                              uint64_t now)
 {
-    struct holder_progress unknown = progress_of(s);
-    unknown.is_hard = s->is_hard && !(s->rights & CLIENT_READ_ONLY); /* else it has no data */
-    uint64_t since_ms = unknown.is_hard ? s->unknown_wanted_ms : m->leader_ready_ms;
-    bool is_silent = deleg_table_is_too_silent(since_ms, unknown, now);
-    bool is_slow = deleg_table_is_stuck(since_ms, unknown, now);
     return deleg_table_must_end(m->sessions->deleg_table, s->id, progress_of(s), now) ||
-           ((is_silent || is_slow) && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id));
+           (is_late(s, m->leader_ready_ms, now) &&
+            deleg_table_awaits_unknown(m->sessions->deleg_table, s->id));
 }
 
 /* True if a silent session must end although it blocks no client.
  * - Each session stays for FS_SESSION_TIMEOUT_MS.
- * - A mount stays for its own timeout (`patience_ms`), because an outage of the network can
- *   close a connection, or coincide with an election (L73). That does not apply if it has closed
- *   its connection long ago (`is_gone`) and is not hard.
+ * - A mount stays for its own timeout, because an outage of the network can close a connection,
+ *   or coincide with an election (L73). That does not apply if it has closed its connection long
+ *   ago (`is_gone`). A hard mount has no timeout, and stays for PATIENCE_MAX_MS in either case.
  * - Beyond that, a client that caches may be asleep, with unwritten data and locks, so it stays
  *   for COURTESY_MS (L30). But not if it is gone, or has not sent a keep-alive and its set to
  *   this leader: it would hold every removed file, and block replica jobs. Nor does a mirror's
@@ -490,7 +470,9 @@ static bool is_given_up(const struct session_state *s, uint64_t now)
     if (now <= s->heard_ms + FS_SESSION_TIMEOUT_MS)
         return false;
     bool is_gone = s->closed_ms != 0 && now > s->closed_ms + FS_SESSION_TIMEOUT_MS;
-    if (now <= s->heard_ms + s->patience_ms && (s->is_hard || !is_gone))
+    if (s->is_hard && now <= s->heard_ms + PATIENCE_MAX_MS)
+        return false;
+    if (now <= s->heard_ms + s->patience_ms && !is_gone)
         return false;
     return !s->keeps || !s->reclaimed || s->connection == 0 || is_gone ||
            (s->rights & CLIENT_MIRROR) || now > s->heard_ms + COURTESY_MS;
@@ -515,18 +497,6 @@ static void excuse_held(struct metaserver *m)
     map_release(&held);
 }
 
-/* Others wait for the hard mount `silent`. Any mount that shares files with it may need it,
- * perhaps through further mounts, before it can return what it holds itself. So the wait counts
- * as progress of all these mounts (L74). HOLDER_LONGEST_MS still limits their time (S30). */
-static void excuse_bystanders(struct metaserver *m, const struct session_state *silent)
-{
-    MAP_EACH(e, &m->sessions->by_id) {
-        struct session_state *s = e->value;
-        if (s != silent && (s->root == 0 || sessions_can_reach(m, silent->id, s->root)))
-            s->moved_ms = loop_now_ms();
-    }
-}
-
 void sessions_tick(struct metaserver *m)
 {
     uint64_t now = loop_now_ms(), listened = meta_listened_ms(m, now);
@@ -536,13 +506,9 @@ void sessions_tick(struct metaserver *m)
         /* A mount cannot return a file while the leader has no space for its commit. */
         if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->may_hold, MSG_meta_commit) != 0)
             s->blocked_ms = now;
-        if (s->is_hard && session_silent_ms(m, s) >= HOLDER_SILENT_MS && awaited_since(m, s) != 0)
-            excuse_bystanders(m, s);
-        write_list_tick(m, s);
+        previous_release_erase_write_list(m, s);
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
-        if (!s->unknown_wanted_ms && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id))
-            s->unknown_wanted_ms = now;
         if (!s->expiring && is_given_up(s, listened))
             session_expire(m, s, "silent");
         else if (!s->expiring && is_in_others_way(m, s, listened))
@@ -609,7 +575,6 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
      * files then does not wait for the data (L18). Nor does a client that must change one of
      * them to return a delegation (L24). */
     is_due = private_on_alive(m, s->id, ask.private_from) || is_due;
-    write_list_on_alive(m, s);
     is_due = pausing_on_alive(m, &ask) || s->is_credit_wanted || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);

@@ -6,6 +6,7 @@
 #include "metaserver/leases/deleg_table.h"
 #include "metaserver/leases/leases.h"
 #include "metaserver/sessions/pausing.h"
+#include "metaserver/sessions/previous_release.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/session_figures.h"
 #include "metaserver/sessions/sessions.h"
@@ -14,30 +15,20 @@
  * then (F34). */
 enum { PATIENCE_MAX_MS = 300000 };
 
-/* Only write_lists.c changes it. */
-struct write_list {
-    enum { WRITE_LIST_NONE, WRITE_LIST_LOGGED, WRITE_LIST_ERASING } state;
-    bool has_files; /* these two: of the list in the log */
-    uint64_t private_from;
-    bool is_loaded;   /* this leader has begun with a list, and so knows all write delegations */
-    uint64_t look_ms; /* no list is logged earlier */
-};
-
 struct session_state {
     uint64_t id;
     struct uuid owner;
     char key_name[FS_CLIENT_NAME_MAX + 1]; /* of the owner; "" = a server */
     uint8_t rights;
     uint64_t root, heard_ms;
-    uint64_t bytes_written, moved_ms; /* as last reported; when that changed, or was excused */
+    uint64_t bytes_written, moved_ms; /* as last reported; when that changed */
     uint64_t blocked_ms;              /* when the leader last could not take its commits */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
     uint64_t woke_ms;                 /* when it was last heard after a silence; 0 = never */
-    uint64_t patience_ms;       /* the timeout of a mount, at most PATIENCE_MAX_MS; 0 for a tool */
-    uint64_t unknown_wanted_ms; /* the first request that waited because of `may_hold`; 0 = none */
-    uint64_t pause_waited_ms;   /* when a pause last failed for its silence */
-    bool delays_snapshot;       /* that pause was a snapshot's */
+    uint64_t patience_ms;     /* how long unattended work waits for a silent mount; 0 for a tool */
+    uint64_t pause_waited_ms; /* when a pause last failed for its silence */
+    bool delays_snapshot;     /* that pause was a snapshot's */
     bool is_hard;
     bool is_patient; /* a tool that waits for a silent mount as a pause does (keeps.h) */
     bool keeps;      /* it gets metadata leases and delegations */
@@ -61,9 +52,8 @@ struct session_state {
     uint64_t index_seen;         /* the highest in its keep-alives */
     uint64_t index_logged;       /* the last index_seen that this leader has proposed */
     uint64_t checked_connection; /* of its last session_progress; 0 = none came to this leader */
-    struct map wanted_locks;     /* of a hard mount: inode -> see lock_wanted_since */
     struct private_block privates;
-    struct write_list list;
+    enum write_list write_list;
     struct session_figures figures;
 };
 
@@ -155,17 +145,6 @@ void obstacles_acquit(struct metaserver *m, const struct session_state *s, uint6
  * is silent or has just returned. The wait counts against the limits of its key (F34). */
 bool obstacles_spare(struct metaserver *m, const struct session_state *s);
 
-/* ---- write_lists.c ---- */
-
-/* A new leader has loaded the sessions and their private inodes. */
-void write_lists_start(struct metaserver *m);
-void write_list_tick(struct metaserver *m, struct session_state *s);
-/* A keep-alive has reported the session's `private_from`. */
-void write_list_on_alive(struct metaserver *m, struct session_state *s);
-/* Call it before the session gets a write delegation, or a batch of it is proposed. False: that
- * must not happen yet, but may after one log entry. */
-bool write_list_lets_grow(struct metaserver *m, uint64_t session);
-
 /* ---- session_progress.c ---- */
 
 /* Logs how far the sessions have come, if that is due. */
@@ -220,9 +199,8 @@ struct private_block *sessions_private(const struct metaserver *m, uint64_t sess
  * is silent (deleg_table_is_too_silent), or stuck (deleg_table_is_stuck) since the recall at
  * `since_ms`. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
-/* The same for a lock of this file, without a recall. Only silence counts: from the first request
- * for a lock of that file since the session was last heard. */
-void sessions_want_lock(struct metaserver *m, uint64_t session, uint64_t inode);
+/* The same for a lock, without a recall. Only silence counts. */
+void sessions_want_lock(struct metaserver *m, uint64_t session);
 /* True until a mount has returned the delegations of the last leader. */
 bool sessions_is_unknown(const struct metaserver *m, uint64_t session);
 /* True of a mount that has been silent for longer than its leases last, and whose delegations this

@@ -110,7 +110,6 @@ void sessions_start(struct metaserver *m)
     for (struct fs_session row = {.id = 0}; fs_next_session(meta_view(m), row.id, &row) == 0;)
         session_add(m, &row, false);
     private_start(m);
-    write_lists_start(m);
     delegs_began(m);
 }
 
@@ -131,7 +130,6 @@ void sessions_stop(struct metaserver *m)
         struct session_state *s = e->value;
         if (s->alive) /* else the client would look for another leader only after seconds */
             meta_refuse(m, s->alive);
-        map_release_and_free(&s->wanted_locks);
     }
     changes_stop(m, ended);
     auditing_stop(ended);

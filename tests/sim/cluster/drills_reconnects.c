@@ -6,6 +6,7 @@
 
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/mount.h"
+#include "tests/sim/cluster/previous_release.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/net.h"
 
@@ -287,56 +288,59 @@ static void expect_prompt_use(const struct sample *s)
     EXPECT(world_now_us() < asked_us + 12 * SECOND);
 }
 
-static void reconnect_first_soon(void *)
-{
-    world_sleep_us(15 * SECOND);
-    reconnect(site.clients[0]);
-}
-
-/* The second mount must wait for the bytes that the first has not sent. */
-static void expect_unsent_write(const struct sample *s, struct handle handle)
-{
-    world_spawn(reconnect_first_soon, NULL);
-    EXPECT(sample_try(site.clients[1], s) == 0);
-    EXPECT(sample_sync(handle) == 0);
-}
-
-/* It dies together with the leader. */
-static void election_beside_an_idle_hard_mount(void)
-{
-    mount_first_hard();
-    make_directory("own");
-    struct sample made = sample_create("own/made", 100);
-    world_sleep_us(90 * SECOND);
-    cut_off(site.clients[0]);
-    change_leader();
-    expect_prompt_use(&made);
-}
-
-static void election_beside_a_sleeping_writer(void)
+/* It dies together with the leader, in the middle of its writes. */
+static void election_beside_a_dead_writer(void)
 {
     mount_first_hard();
     struct sample other = sample_put("d/other", 100), s = sample_put("d/f", 100);
-    struct handle handle = sample_open(&s, OPEN_WRITE);
-    EXPECT(sample_write(&s, handle, 0, 100) == 0);
+    EXPECT(sample_write(&s, sample_open(&s, OPEN_WRITE), 0, 100) == 0);
     cut_off(site.clients[0]);
-    world_sleep_us(12 * SECOND);
     change_leader();
     expect_prompt_use(&other);
-    expect_unsent_write(&s, handle);
 }
 
-/* The log has an empty write list when the mount begins to write. */
-static void election_after_a_first_write(void)
+static bool wants_write_lists, keeps_write_lists;
+
+bool probe_wants_write_lists(void)
+{
+    bool wants = wants_write_lists;
+    wants_write_lists = false;
+    return wants;
+}
+
+bool probe_keeps_write_lists(void)
+{
+    return keeps_write_lists;
+}
+
+static void let_erase_soon(void *)
+{
+    world_sleep_us(15 * SECOND);
+    keeps_write_lists = false;
+}
+
+/* Returns how long the first mount needs for a write after an election. For 15 s, the new leader
+ * can erase no write list. */
+static uint64_t write_after_election_us(struct sample *s)
+{
+    keeps_write_lists = true;
+    change_leader();
+    uint64_t elected_us = world_now_us();
+    world_spawn(let_erase_soon, NULL);
+    world_sleep_us(2 * SECOND);
+    EXPECT(sample_write(s, sample_open(s, OPEN_WRITE), 0, 100) == 0);
+    return world_now_us() - elected_us;
+}
+
+/* A leader of the previous release may follow, and would trust its list. */
+static void election_after_a_write_list(void)
 {
     mount_first_hard();
-    struct sample s = sample_put("d/f", 100);
-    world_sleep_us(20 * SECOND);
-    struct handle handle = sample_open(&s, OPEN_WRITE);
-    EXPECT(sample_write(&s, handle, 0, 100) == 0);
-    cut_off(site.clients[0]);
-    change_leader();
-    expect_unsent_write(&s, handle);
+    struct sample first = sample_put("d/first", 100), second = sample_put("d/second", 100);
+    wants_write_lists = true;
+    world_sleep_us(SECOND);
+    EXPECT(write_after_election_us(&first) >= 15 * SECOND);
+    EXPECT(write_after_election_us(&second) < 15 * SECOND);
 }
 
 /* ---- unsent data for a server that is down ---- */
@@ -425,9 +429,8 @@ static void write_without_a_reply(void)
 const struct drill reconnect_drills[] = {
     DRILL(election_with_unsent_data, 3, 1, 1, .clients = 2, .metaservers = 3),
     DRILL(reconnect_with_unsent_data, 3, 1, 1, .clients = 2),
-    DRILL(election_beside_an_idle_hard_mount, 3, 1, 2, .clients = 2, .metaservers = 3),
-    DRILL(election_beside_a_sleeping_writer, 3, 1, 2, .clients = 2, .metaservers = 3),
-    DRILL(election_after_a_first_write, 3, 1, 2, .clients = 2, .metaservers = 3),
+    DRILL(election_beside_a_dead_writer, 3, 1, 2, .clients = 2, .metaservers = 3),
+    DRILL(election_after_a_write_list, 3, 1, 2, .clients = 2, .metaservers = 3),
     DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
     DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
     DRILL(rename_without_a_reply, 3, 1, 2, .clients = 3),

@@ -5,7 +5,6 @@
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/mount.h"
 #include "tests/sim/cluster/watch.h"
-#include "tests/world/files.h"
 #include "tests/world/net.h"
 
 enum { FILE_BYTES = 4 * BLOCK_SIZE };
@@ -20,9 +19,16 @@ static void make_first_hard(const struct host *host, struct client_options *opti
         options->deadline_ms = CLIENT_FOREVER_MS;
 }
 
-static void start_job(bool is_hard)
+/* Its timeout is above the longest time that unattended work waits. */
+static void make_first_patient(const struct host *host, struct client_options *options)
 {
-    site.tune_mount = is_hard ? make_first_hard : NULL;
+    if (host == site.clients[0]->host)
+        options->deadline_ms = 600000;
+}
+
+static void start_job(void (*tune_mount)(const struct host *, struct client_options *))
+{
+    site.tune_mount = tune_mount;
     remount();
     file = sample_put("d/results", FILE_BYTES);
     handle = sample_open(&file, OPEN_READ | OPEN_WRITE);
@@ -87,10 +93,10 @@ static bool has_scheduled_snapshot(void)
 }
 
 /* Meanwhile other directories get their snapshots at once. */
-static void silent_hard_mount_delays_a_schedule(void)
+static void silent_patient_mount_delays_a_schedule(void)
 {
     insist(GOOD, "mkdir cairn:/other");
-    start_job(true);
+    start_job(make_first_patient);
     cut_off();
     schedule();
     world_sleep_us(20 * SECOND);
@@ -103,9 +109,9 @@ static void silent_hard_mount_delays_a_schedule(void)
     expect_no_loss();
 }
 
-static void silent_hard_mount_outlasts_a_leader(void)
+static void silent_patient_mount_outlasts_a_leader(void)
 {
-    start_job(true);
+    start_job(make_first_patient);
     cut_off();
     world_sleep_us(10 * SECOND);
     change_leader();
@@ -115,9 +121,9 @@ static void silent_hard_mount_outlasts_a_leader(void)
     AWAIT(has_scheduled_snapshot());
 }
 
-static void silent_hard_mount_has_five_minutes(void)
+static void silent_patient_mount_has_five_minutes(void)
 {
-    start_job(true);
+    start_job(make_first_patient);
     cut_off();
     schedule();
     AWAIT(has_scheduled_snapshot());
@@ -133,9 +139,8 @@ static void ask_for_snapshot(void *arg)
 }
 
 /* The mirror and the driver for Kubernetes send the same request as the command. */
-static void silent_soft_mount_has_its_timeout(void)
+static void expect_one_minute(void)
 {
-    start_job(false);
     cut_off();
     world_spawn(ask_for_snapshot, NULL);
     world_sleep_us(15 * SECOND);
@@ -149,10 +154,35 @@ static void silent_soft_mount_has_its_timeout(void)
     EXPECT(has_passed(cut_us, 59 * SECOND, 90 * SECOND));
 }
 
+static void silent_soft_mount_has_its_timeout(void)
+{
+    start_job(NULL);
+    expect_one_minute();
+}
+
+static void silent_hard_mount_has_a_minute(void)
+{
+    start_job(make_first_hard);
+    expect_one_minute();
+}
+
+/* L73 */
+static void silent_hard_mount_blocks_nobody(void)
+{
+    start_job(make_first_hard);
+    cut_off();
+    reconnect_at(10 * MINUTE);
+    expect_no_loss();
+    cut_off();
+    change_leader();
+    reconnect_at(280 * SECOND);
+    expect_no_loss();
+}
+
 /* P10 */
 static void silent_again_and_again(void)
 {
-    start_job(true);
+    start_job(make_first_patient);
     cut_off();
     world_spawn(ask_for_snapshot, NULL);
     reconnect_at(200 * SECOND);
@@ -166,7 +196,7 @@ static void silent_again_and_again(void)
 /* The mount is heard, but cannot vote without the chunkservers. */
 static void silent_servers_cost_no_session(void)
 {
-    start_job(true);
+    start_job(make_first_hard);
     chunkservers_kill(0, site.server_count);
     cut_us = world_now_us();
     write_more();
@@ -189,7 +219,7 @@ static uint64_t make_private_directory(void)
 
 static void silent_mount_delays_a_job(void)
 {
-    start_job(false);
+    start_job(NULL);
     (void)make_private_directory();
     cut_off();
     insist(GOOD, "storage set cairn:/ --replicas 3 -r --yes");
@@ -221,95 +251,25 @@ static int lock(unsigned client, struct handle locked, uint32_t type)
     return mount_call(site.clients[client], CALL(lock, .handle = locked, .flags = type, .tag = 1));
 }
 
-static void reconnect_soon(void *arg)
+/* The request waits for 5 s of silence, and then for the fence. */
+static void expect_short_wait(void (*want)(void))
 {
-    (void)arg;
-    reconnect_at(world_now_us() - cut_us + 20 * SECOND);
-}
-
-/* The time counts from the request, however long the mount has been silent before. */
-static void want_twice(void (*prepare)(void), void (*meanwhile)(void), void (*want)(void))
-{
-    for (unsigned returns = 2; returns-- > 0;) {
-        if (prepare)
-            prepare();
-        cut_off();
-        if (meanwhile)
-            meanwhile();
-        world_sleep_us(50 * SECOND);
-        uint64_t asked_us = world_now_us();
-        if (returns)
-            world_spawn(reconnect_soon, NULL);
-        want();
-        if (returns)
-            expect_no_loss();
-        else
-            EXPECT(has_passed(asked_us, 30 * SECOND, 40 * SECOND));
-    }
-}
-
-/* The job recalls the file long before the request. */
-static void start_layout_job(void)
-{
-    (void)CAIRN("storage set cairn:/d --replicas 3 -r --yes");
+    cut_off();
+    want();
+    EXPECT(has_passed(cut_us, 4 * SECOND, 12 * SECOND));
 }
 
 static void silent_hard_mount_has_a_file(void)
 {
-    start_job(true);
-    want_twice(NULL, start_layout_job, want_file);
-}
-
-static void silent_hard_mount_is_unknown(void)
-{
-    start_job(true);
-    want_twice(NULL, change_leader, want_file);
-}
-
-static struct handle open_on_second(const struct sample *s)
-{
-    struct call *open = CALL(open, .inode = s->inode, .flags = OPEN_READ | OPEN_WRITE);
-    EXPECT(mount_call(site.clients[1], open) == 0);
-    return open->handle;
-}
-
-static int write_on_second(struct handle opened, uint64_t offset)
-{
-    uint8_t byte = 1;
-    return mount_call(site.clients[1],
-                      CALL(write, .handle = opened, .offset = offset, .size = 1, .data = &byte));
-}
-
-/* L74: for a new leader, all that the silent mount has made is private. So the second mount cannot
- * commit, and the third waits for both. */
-static void silent_hard_mount_has_a_bystander(void)
-{
-    start_job(true);
-    struct sample log = sample_create("d/log", 100), other = sample_put("d/other", 100);
-    struct handle opened = open_on_second(&log);
-    EXPECT(write_on_second(opened, log.size) == 0);
-    cut_off();
-    EXPECT(write_on_second(opened, log.size + 1) == 0);
-    change_leader();
-    EXPECT(sample_try(site.clients[2], &other) == 0);
-    EXPECT(has_passed(cut_us, 30 * SECOND, 45 * SECOND));
-    EXPECT(mount_call(site.clients[1], CALL(fsync, .handle = opened)) == 0);
-    EXPECT(!mount_has_lost_since(site.clients[1], cut_us));
+    start_job(make_first_hard);
+    expect_short_wait(want_file);
 }
 
 static void make_second_impatient(const struct host *host, struct client_options *options)
 {
     make_first_hard(host, options);
     if (host == site.clients[1]->host)
-        options->deadline_ms = 10000;
-}
-
-static void start_job_beside_impatient(void)
-{
-    site.tune_mount = make_second_impatient;
-    remount();
-    file = sample_put("d/results", FILE_BYTES);
-    handle = sample_open(&file, OPEN_READ | OPEN_WRITE);
+        options->deadline_ms = 2000;
 }
 
 static int try_file(void)
@@ -324,49 +284,25 @@ static int try_file(void)
     return status;
 }
 
-/* L75: each request ends before the holder's time does. */
-static void try_until_holder_ends(int (*try)(void))
-{
-    uint64_t asked_us = world_now_us();
-    while (!mount_has_lost_since(site.clients[0], cut_us) && has_passed(asked_us, 0, MINUTE)) {
-        (void)try();
-        world_sleep_us(3 * SECOND);
-    }
-    EXPECT(has_passed(asked_us, 30 * SECOND, 50 * SECOND));
-}
-
-static void silent_holder_and_short_timeout(void)
-{
-    start_job_beside_impatient();
-    cut_off();
-    try_until_holder_ends(try_file);
-    EXPECT(try_file() == 0);
-}
-
-static void silent_unknown_and_short_timeout(void)
-{
-    start_job_beside_impatient();
-    cut_off();
-    change_leader();
-    try_until_holder_ends(try_file);
-    EXPECT(try_file() == 0);
-}
-
-/* The holder is heard, but cannot write out. */
+/* L75: the holder is heard, but cannot write out. Each request ends before its time does. */
 static void silent_servers_and_short_timeout(void)
 {
-    start_job_beside_impatient();
+    start_job(make_second_impatient);
     chunkservers_kill(0, site.server_count);
     cut_us = world_now_us();
     write_more();
-    try_until_holder_ends(try_file);
+    while (!mount_has_lost_since(site.clients[0], cut_us) && has_passed(cut_us, 0, MINUTE)) {
+        (void)try_file();
+        world_sleep_us(3 * SECOND);
+    }
+    EXPECT(has_passed(cut_us, 30 * SECOND, 50 * SECOND));
     chunkservers_start(0, site.server_count);
 }
 
 /* It needs some seconds to write out, and meanwhile the second request comes. */
 static void silent_holder_returns_after_a_timeout(void)
 {
-    start_job_beside_impatient();
+    start_job(make_second_impatient);
     cut_off();
     EXPECT(try_file() != 0);
     world_sleep_us(MINUTE);
@@ -378,92 +314,25 @@ static void silent_holder_returns_after_a_timeout(void)
     expect_no_loss();
 }
 
-static struct handle second_handle;
-
-static int try_lock(void)
-{
-    return lock(1, second_handle, LOCK_EXCLUSIVE);
-}
-
-static void silent_locker_and_short_timeout(void)
-{
-    start_job_beside_impatient();
-    struct sample locked = sample_put("d/locked", FILE_BYTES);
-    struct handle own = sample_open(&locked, OPEN_READ | OPEN_WRITE);
-    for (unsigned i = 0; i <= 20; i++) /* so often that it takes the lock delegation */
-        EXPECT(lock(0, own, i % 2 ? LOCK_NONE : LOCK_EXCLUSIVE) == 0);
-    world_sleep_us(SECOND);
-    cut_off();
-    struct call *open = CALL(open, .inode = locked.inode, .flags = OPEN_READ);
-    EXPECT(mount_call(site.clients[1], open) == 0);
-    second_handle = open->handle;
-    try_until_holder_ends(try_lock);
-}
-
-static void silent_hard_reader_is_unknown(void)
-{
-    file = sample_put("d/results", FILE_BYTES);
-    struct outcome added = run_on(site.admin, MINUTE, "cairn client add r --read-only --print-key");
-    const char *key = strstr(added.text, "cairn1-");
-    EXPECT(added.status == EXIT_GOOD && key);
-    files_write(site.clients[0]->host, "/etc/cairn/key", slice_of(key, strcspn(key, "\n")));
-    site.tune_mount = make_first_hard;
-    remount();
-    site.clients[0]->silences++;
-    each_path(net_cut);
-    change_leader();
-    uint64_t asked_us = world_now_us();
-    EXPECT(write_on_second(open_on_second(&file), 0) == 0);
-    EXPECT(has_passed(asked_us, 0, 20 * SECOND));
-}
-
-static void renew_private_directory(void)
-{
-    if (wanted_directory != 0)
-        must_call(CALL(rmdir, .inode = inode_of("d"), .name = "private"));
-    world_sleep_us(15 * SECOND); /* after a recall, nothing is private for a while */
-    wanted_directory = make_private_directory();
-}
-
 static void silent_hard_mount_has_a_directory(void)
 {
-    start_job(true);
-    want_twice(renew_private_directory, NULL, want_directory);
+    start_job(make_first_hard);
+    world_sleep_us(15 * SECOND); /* after a recall, nothing is private for a while */
+    wanted_directory = make_private_directory();
+    expect_short_wait(want_directory);
 }
 
 static void silent_hard_mount_has_a_lock(void)
 {
-    start_job(true);
+    start_job(make_first_hard);
     struct sample locked = sample_put("d/locked", FILE_BYTES);
     struct call *open = CALL(open, .inode = locked.inode, .flags = OPEN_READ | OPEN_WRITE);
     EXPECT(mount_call(site.clients[1], open) == 0);
     EXPECT(lock(0, sample_open(&locked, OPEN_READ), LOCK_SHARED) == 0);
     cut_off();
-    world_sleep_us(50 * SECOND);
-    uint64_t asked_us = world_now_us();
-    while (lock(1, open->handle, LOCK_EXCLUSIVE) != 0 && has_passed(asked_us, 0, MINUTE))
+    while (lock(1, open->handle, LOCK_EXCLUSIVE) != 0 && has_passed(cut_us, 0, MINUTE))
         world_sleep_us(SECOND);
-    EXPECT(has_passed(asked_us, 30 * SECOND, 40 * SECOND));
-}
-
-/* A program tries one lock once. Much later, another program wants the lock of another file. */
-static void silent_hard_mount_has_two_locks(void)
-{
-    struct handle wanted[2];
-    start_job(true);
-    for (unsigned i = 0; i < 2; i++) {
-        struct sample locked = sample_put(i == 0 ? "d/first" : "d/second", FILE_BYTES);
-        struct call *open = CALL(open, .inode = locked.inode, .flags = OPEN_READ | OPEN_WRITE);
-        EXPECT(mount_call(site.clients[1], open) == 0);
-        EXPECT(lock(0, sample_open(&locked, OPEN_READ), LOCK_SHARED) == 0);
-        wanted[i] = open->handle;
-    }
-    cut_off();
-    EXPECT(lock(1, wanted[0], LOCK_EXCLUSIVE) != 0);
-    world_sleep_us(50 * SECOND);
-    EXPECT(lock(1, wanted[1], LOCK_EXCLUSIVE) != 0);
-    reconnect_at(MINUTE);
-    expect_no_loss();
+    EXPECT(has_passed(cut_us, 4 * SECOND, 12 * SECOND));
 }
 
 /* ---- the path of a command ---- */
@@ -479,7 +348,7 @@ static void silent_mount_stops_a_move(void)
 {
     make_directory("q");
     insist(GOOD, "quota set cairn:/q --size 1G");
-    start_job(true);
+    start_job(make_first_hard);
     struct call move =
         *CALL(rename, .inode = ROOT_INODE, .name = "d", .other = inode_of("q"), .other_name = "d");
     struct sample s = sample_put("d/moved", 1000);
@@ -503,7 +372,7 @@ static void silent_mount_has_the_path(void)
     static const char *const commands[] = {"snapshot create cairn:/d/a s",
                                            "quota set cairn:/d/b --size 1G",
                                            "snapshot schedule cairn:/d/c --hourly 2"};
-    start_job(false);
+    start_job(NULL);
     for (unsigned i = 0; i < 3; i++) {
         world_sleep_us(15 * SECOND); /* after a recall, nothing is private for a while */
         char name[] = {(char)('a' + i), '\0'};
@@ -522,7 +391,7 @@ static void silent_mount_has_the_path(void)
 
 static void silent_often_but_briefly(void)
 {
-    start_job(true);
+    start_job(make_first_hard);
     for (unsigned i = 0; i < 5; i++) {
         cut_off();
         world_spawn(ask_for_snapshot, NULL);
@@ -559,7 +428,7 @@ static void silent_mount_harms_no_other(void)
 {
     insist(GOOD, "mkdir cairn:/other");
     struct sample other = sample_put("other/file", FILE_BYTES);
-    start_job(true);
+    start_job(make_first_patient);
     cut_off();
     schedule();
     world_sleep_us(210 * SECOND);
@@ -574,7 +443,7 @@ static void silent_mount_pins_no_other_file(void)
 {
     insist(GOOD, "mkdir cairn:/d/other");
     struct sample empty = sample_create("d/other/empty", 0);
-    start_job(true);
+    start_job(make_first_hard);
     (void)make_private_directory();
     cut_off();
     insist(GOOD, "storage set cairn:/d --replicas 3 -r --yes");
@@ -594,25 +463,20 @@ static void silent_mount_pins_no_other_file(void)
 #define SILENCE_DRILL(name, ...) DRILL(name, 3, 1, 2, .clients = 2, __VA_ARGS__)
 
 const struct drill silence_drills[] = {
-    SILENCE_DRILL(silent_hard_mount_delays_a_schedule),
-    SILENCE_DRILL(silent_hard_mount_outlasts_a_leader, .metaservers = 3),
-    SILENCE_DRILL(silent_hard_mount_has_five_minutes),
+    SILENCE_DRILL(silent_patient_mount_delays_a_schedule),
+    SILENCE_DRILL(silent_patient_mount_outlasts_a_leader, .metaservers = 3),
+    SILENCE_DRILL(silent_patient_mount_has_five_minutes),
     SILENCE_DRILL(silent_soft_mount_has_its_timeout),
+    SILENCE_DRILL(silent_hard_mount_has_a_minute),
+    SILENCE_DRILL(silent_hard_mount_blocks_nobody, .metaservers = 3),
     SILENCE_DRILL(silent_again_and_again),
     SILENCE_DRILL(silent_servers_cost_no_session),
     SILENCE_DRILL(silent_mount_delays_a_job),
     SILENCE_DRILL(silent_hard_mount_has_a_file),
-    SILENCE_DRILL(silent_hard_mount_is_unknown, .metaservers = 3),
-    DRILL(silent_hard_mount_has_a_bystander, 3, 1, 2, .clients = 3, .metaservers = 3),
-    SILENCE_DRILL(silent_holder_and_short_timeout),
-    SILENCE_DRILL(silent_unknown_and_short_timeout, .metaservers = 3),
     SILENCE_DRILL(silent_servers_and_short_timeout),
     SILENCE_DRILL(silent_holder_returns_after_a_timeout),
-    SILENCE_DRILL(silent_locker_and_short_timeout),
-    SILENCE_DRILL(silent_hard_reader_is_unknown, .metaservers = 3),
     SILENCE_DRILL(silent_hard_mount_has_a_directory),
     SILENCE_DRILL(silent_hard_mount_has_a_lock),
-    SILENCE_DRILL(silent_hard_mount_has_two_locks),
     SILENCE_DRILL(silent_mount_has_the_path),
     SILENCE_DRILL(silent_mount_stops_a_move),
     SILENCE_DRILL(silent_often_but_briefly),

@@ -2,7 +2,8 @@
 bulk_wraps = --wrap=bulk_is_worth --wrap=bulk_start --wrap=bulk_cancel --wrap=transport_fill --wrap=transport_drain
 
 EXTRA_PROGRAMS += %D%/metaserver.img
-%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/bulk_probe.c %D%/probe.h
+%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/bulk_probe.c %D%/probe.h \
+    %D%/previous_release.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
 %C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=chunkservers_tick --wrap=rpc_server_create \
     --wrap=log_store_options_defaults --wrap=changes_propose $(bulk_wraps)

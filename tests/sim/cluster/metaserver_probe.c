@@ -2,6 +2,7 @@
  * invariants at each tick. It shows each rewrite to rewrites.c, and gives a drill's log its small
  * segments. */
 #include "common/base/check.h"
+#include "common/wire/keeps.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/places/bundles.h"
@@ -12,6 +13,7 @@
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/store/log_store.h"
+#include "tests/sim/cluster/previous_release.h"
 #include "tests/sim/cluster/probe.h"
 
 typeof(fs_apply) __real_fs_apply, __wrap_fs_apply;
@@ -81,8 +83,18 @@ static void check_tails(struct metaserver *m)
     }
 }
 
+static void log_write_lists(struct metaserver *m)
+{
+    for (struct fs_session row = {.id = 0}; fs_next_session(meta_view(m), row.id, &row) == 0;)
+        if (row.keeps == KEEPS_HARD)
+            __real_changes_propose(m, MESSAGE(session_writes, .session = row.id, .is_listed = 1),
+                                   NULL, NULL);
+}
+
 void __wrap_chunkservers_tick(struct metaserver *m)
 {
+    if (probe_wants_write_lists())
+        log_write_lists(m);
     if (probe_wants_rows())
         count_rows(meta_view(m));
     probe_leader_tick(meta_applied(m), &(struct chunk_lookup){m, is_live, cold_of});
@@ -173,6 +185,10 @@ void __wrap_changes_propose(struct metaserver *m, struct wire_message message,
 {
     const struct msg_layout_job_end *move = message.fields;
     const struct msg_bundle_seal *seal = message.fields;
+    if (message.code == MSG_session_writes && probe_keeps_write_lists()) {
+        done(m, arg, -ERR_BUSY);
+        return;
+    }
     if (message.code == MSG_bundle_commit)
         see_bundle(m, message.fields);
     else if (message.code == MSG_layout_job_end && fs_job(m->fs, move->job))

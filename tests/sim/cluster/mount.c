@@ -208,6 +208,8 @@ static uint64_t promised_silence_ms(const struct mount *m, const char *cause)
         return 0;
     if (pauses_waited_us >= 4 * MINUTE) /* P10 comes first */
         return 0;
+    if (is_hard)
+        return CLIENT_DEADLINE_MS;
     return m->timeout_ms < HARD_MS ? m->timeout_ms : HARD_MS;
 }
 

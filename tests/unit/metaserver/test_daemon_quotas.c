@@ -125,15 +125,15 @@ static void no_client_stops_a_schedule(void)
     CU_ASSERT(loop_now_ms() > begun_ms + 240000);
 }
 
-/* F34: it claims to be a hard mount, and never votes. It sends a keep-alive every 100 s, so that it
- * is never silent for five minutes. After the election the leader must assume that it writes
+/* F34: it claims the longest timeout, and never votes. It sends a keep-alive every 100 s, so that
+ * it is never silent for five minutes. After the election the leader must assume that it writes
  * everywhere. */
-static void no_hard_mount_stops_a_schedule(void)
+static void no_patient_mount_stops_a_schedule(void)
 {
-    struct client_session hard = {.keeps = KEEPS_HARD};
+    struct client_session patient = {.keeps = keeps_of_timeout(UINT32_MAX)};
     begin();
     make_tree("third");
-    session_begin(&hard);
+    session_begin(&patient);
     leave();
     daemons_change_leader();
     uint32_t before = count_snapshots();
@@ -143,7 +143,7 @@ static void no_hard_mount_stops_a_schedule(void)
     for (unsigned n = 0; count_snapshots() == before; n++, pause_ms(5000)) {
         CU_ASSERT_FATAL(loop_now_ms() < begun_ms + 420000);
         if (n % 20 == 0)
-            (void)CALL(session_alive, .session = hard.id);
+            (void)CALL(session_alive, .session = patient.id);
     }
     CU_ASSERT(loop_now_ms() > begun_ms + 300000);
 }
@@ -204,5 +204,5 @@ CU_TestInfo daemon_quota_tests[] = {
     {"no_export_keeps_the_pause", no_export_keeps_the_pause},
     {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer},
     {"no_client_stops_a_schedule", no_client_stops_a_schedule},
-    {"no_hard_mount_stops_a_schedule", no_hard_mount_stops_a_schedule},
+    {"no_patient_mount_stops_a_schedule", no_patient_mount_stops_a_schedule},
     CU_TEST_INFO_NULL};
