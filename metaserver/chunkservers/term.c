@@ -38,6 +38,8 @@ void chunkservers_tick(struct metaserver *m)
     returns_tick(m);
     last_figures_tick(m);
     m->is_data_ample = targets_have_ample_space(m, sessions_count(m));
+    if (targets_lack_shards(m))
+        sessions_await_shards(m);
     planning_tick(m);
     restoring_tick(m);
     unflushed_tails_tick(m);

@@ -418,6 +418,12 @@ void sessions_excuse(struct metaserver *m, uint64_t ms)
     }
 }
 
+void sessions_await_shards(struct metaserver *m)
+{
+    MAP_EACH(e, &m->sessions->by_id)
+        ((struct session_state *)e->value)->moved_ms = loop_now_ms();
+}
+
 /* True if the session may get delegations: it has echoed its present lease number on this
  * connection, and has sent its set under that number. */
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection)

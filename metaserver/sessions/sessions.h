@@ -28,6 +28,9 @@ struct wire_load sessions_load(const struct metaserver *m);
 /* The leader was stalled for `ms`. That time does not count as silence of any session. After a long
  * stall, each session gets its whole time for an open recall again. */
 void sessions_excuse(struct metaserver *m, uint64_t ms);
+/* Shards are unavailable, and a mount cannot return a file before its writes are synced. So this
+ * counts as progress of all: a stuck one would lose its locks and its queue (L18). */
+void sessions_await_shards(struct metaserver *m);
 /* The client at the other end has closed this connection. */
 void sessions_disconnected(struct metaserver *m, uint64_t connection);
 /* During a key change: the number of sessions whose client key is still the old one. */
