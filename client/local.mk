@@ -38,6 +38,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/core/upcalls.h \
     %D%/file/atime.c \
     %D%/file/attr.c %D%/file/attr.h \
+    %D%/file/close_behind.c \
     %D%/file/commit.c \
     %D%/file/credit.c %D%/file/credit.h \
     %D%/file/data.c %D%/file/data.h \

@@ -289,6 +289,7 @@ static void on_pause_over(void *arg)
 void queue_hurry(struct client *c)
 {
     c->queue.awaited = c->queue.added;
+    close_behind_hurry(c);
     if (loop_timer_is_running(&c->queue.pause))
         loop_timer_start_ms(&c->queue.pause, 0); /* outside the caller's stack frames */
 }

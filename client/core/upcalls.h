@@ -30,6 +30,8 @@ void file_drop(struct client_file *f);
 void file_lost(struct client *c, uint64_t inode, int status);
 /* A newer table is here: files whose unsynced writes it shows as lost send them again. */
 void resend_table_changed(struct client *c);
+/* A caller waits, perhaps for closed files that have not sent their bytes yet. */
+void close_behind_hurry(struct client *c);
 /* The leader recalls the delegation of this file. */
 void delegs_recalled(struct client *c, uint64_t inode);
 

@@ -7,12 +7,7 @@
  * A file is *dirty* from its first write until all is synced and committed. It then holds a
  * reference to itself, so it outlives its handles, and two timers run: one sends unsent data after
  * a second without a write, and one commits every 5 s. To *abandon* a file is to drop its unflushed
- * data and fail all its calls.
- *
- * A close normally waits for its flush. For a new private file it returns at once (close_behind).
- * The file is then *promised*: no program would see a timeout, so its flush gets no deadline. Its
- * commit gets a *place* in the write-behind queue, so that later changes wait for it. */
-#include "client/core/kept.h"
+ * data and fail all its calls. */
 #include "client/core/queue.h"
 #include "client/core/tail.h"
 #include "client/file/deleg_driver.h"
@@ -25,12 +20,6 @@
 #include "client/core/clock.h"
 
 #include "common/base/banned.h"
-
-enum {
-    /* The limit of bytes written after close. Other clients wait for them. */
-    BEHIND_MAX = FILE_FLYING_MAX / 2,
-    BEHIND_PIECES_MAX = PIECES_MAX / 2,
-};
 
 /* ---- of the client ---- */
 
@@ -47,6 +36,8 @@ void client_data_create(struct client *c)
     list_init(&data->unsent_files);
     list_init(&data->dirty_files);
     list_init(&data->keepers);
+    list_init(&data->closers);
+    loop_timer_init(&data->closers_timer, c->loop, close_behind_on_timer, data);
     loop_timer_init(&data->room_timer, c->loop, write_room_on_timer, data);
     list_init(&data->room_waiters);
     list_init(&data->fetched);
@@ -74,6 +65,7 @@ void client_data_destroy(struct client *c)
     CHECK(list_empty(&data->retrying));
     loop_timer_stop(&data->retry_timer);
     loop_timer_stop(&data->room_timer);
+    loop_timer_stop(&data->closers_timer);
     buf_unref(data->zeros);
     free(data);
     c->data = NULL;
@@ -130,11 +122,11 @@ struct file_data *file_data_get(struct client_file *f)
     fd->f = f;
     fd->fail_floor = UINT64_MAX;
     map_init(&fd->windows, prng_next(&f->c->prng));
-    struct list *lists[] = {&fd->windows_unsent, &fd->windows_full, &fd->sender_node,
-                            &fd->dirty_node,     &fd->flushes,      &fd->waiting,
-                            &fd->resizes,        &fd->reads,        &fd->fetches,
-                            &fd->seeks,          &fd->retry_node,   &fd->clones,
-                            &fd->windows_kept,   &fd->unsent_node,  &fd->keeper_node};
+    struct list *lists[] = {
+        &fd->windows_unsent, &fd->windows_full, &fd->sender_node, &fd->dirty_node,
+        &fd->flushes,        &fd->waiting,      &fd->resizes,     &fd->reads,
+        &fd->fetches,        &fd->seeks,        &fd->retry_node,  &fd->clones,
+        &fd->windows_kept,   &fd->unsent_node,  &fd->keeper_node, &fd->closer_node};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         list_init(lists[i]);
     loop_timer_init(&fd->idle_timer, f->c->loop, on_idle, fd);
@@ -155,6 +147,7 @@ void file_data_release(struct client_file *f)
     chunk_states_release(&fd->chunks);
     loop_timer_stop(&fd->resend_timer);
     list_remove(&fd->retry_node);
+    list_remove(&fd->closer_node);
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
     map_release(&fd->windows);
@@ -235,6 +228,7 @@ void file_data_abandon(struct client_file *f, int status)
     file_hold(f);
     fd->abandons++;
     f->resend = RESEND_NONE;
+    list_remove(&fd->closer_node);
     tail_drop(f->c, f->inode);
     struct list waiting;
     list_take_all(&waiting, &fd->waiting);
@@ -345,56 +339,6 @@ static void flush_handle(struct client_handle *h, enum flush_kind kind, bool is_
     *hf = (struct handle_flush){.h = h, .sync = is_sync, .done = done, .arg = arg};
     file_handle_hold(h);
     file_data_flush(h->file, kind, client_deadline(h->file->c), on_handle_flushed, hf);
-}
-
-static void on_closed_behind(void *arg, int status)
-{
-    struct client_file *f = arg;
-    (void)status; /* kept with file_fail, or it is tried again */
-    if (f->place)
-        queue_leave(f->c, f->place);
-    file_drop(f);
-}
-
-/* True if the leader may refuse the file's next commit for its chunks (S32). That would end the
- * session if the commit were in a batch (L8). A refused reservation leaves such chunks. */
-static bool may_be_refused(const struct client_file *f)
-{
-    enum { CHUNKS_MAX = 1024 };
-    if (f->data->chunks.count > CHUNKS_MAX)
-        return true;
-    CHUNK_STATES_EACH(state, &f->data->chunks)
-        if (state->made && (uint64_t)state->index * CHUNK_SIZE >= file_size(f))
-            return true;
-    return false;
-}
-
-/* Starts the flush of a new, private file, and returns true: close need not wait for it.
- * Not for a file without a name: it may be gone at the leader before its last commit, which would
- * be refused then. Not for a marked file: it may have no commit to fill its place, and the removal
- * of the mark would wait behind that place. Not for a file of a later generation: it may have been
- * truncated, and its old contents are gone already (D60). */
-static bool close_behind(struct client_handle *h)
-{
-    struct client_file *f = h->file;
-    struct client *c = f->c;
-    if (!queue_may_add(c) || !inode_is_made_here(c, f->inode) || f->attr.nlink == 0 || !f->dirty)
-        return false;
-    if (f->attr.chunk_generation != c->behind.generation)
-        return false;
-    bool has_error = f->error_count != h->errors_told;
-    bool is_flushing = f->place || !list_empty(&f->data->flushes) || file_is_stranded(f);
-    bool is_buffer_large =
-        c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX;
-    if (has_error || is_flushing || is_buffer_large || mark_may_exist(f) || may_be_refused(f))
-        return false;
-    if (gate_must_wait(f->data, CALL_FLUSH))
-        return false; /* a write at the gate may need credit, whose request waits for the queue */
-    queue_place(c, &f->place);
-    f->is_promised = true;
-    keep_inode(c, f->inode);
-    file_data_flush(f, FLUSH_CLOSE, queue_deadline(), on_closed_behind, file_hold(f));
-    return true;
 }
 
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)

@@ -8,6 +8,7 @@
  *   write_room.c  the limits of that buffer: writers wait, and flushes free it
  *   write_send.c  pieces -> requests, limits in flight, replies
  *   flush.c       flush and fsync
+ *   close_behind.c  a close that does not wait for its flush
  *   commit.c      gives the leader size, time and new chunks
  *   map_load.c    gets the chunk map from the leader
  *   resend.c      sends the buffer again, after a power cut or a lost session
@@ -71,6 +72,9 @@ struct client_data {
     struct list senders;      /* files that wait for capacity in ALL_FLYING_MAX */
     struct list unsent_files; /* files with unsent pieces */
     struct list dirty_files;
+    struct list closers; /* closed files that wait to send together */
+    uint64_t closers_bytes, closers_count;
+    struct loop_timer closers_timer;
     struct list keepers;          /* files with kept pieces, for which no flush was started */
     struct loop_timer room_timer; /* starts such flushes */
     uint64_t moved_ms;            /* when a write or a sync has last succeeded */
@@ -146,7 +150,7 @@ struct file_data {
     uint64_t flying_bytes;
     bool push;       /* send everything, not only full windows */
     bool syncs_last; /* during this push, the last request to each chunk has CHUNK_WRITE_SYNC */
-    struct list sender_node, unsent_node, dirty_node, keeper_node;
+    struct list sender_node, unsent_node, dirty_node, keeper_node, closer_node;
     struct loop_timer idle_timer, commit_timer;
     struct chunk_states chunks;
     uint64_t fail_floor;  /* lowest offset of a write that failed; UINT64_MAX = none */
@@ -194,6 +198,13 @@ void file_data_dirty(struct file_data *fd, const struct client_handle *h, uint64
                      uint64_t end);
 /* Everything is committed or given up. */
 void file_data_clean(struct file_data *fd);
+
+/* ---- close_behind.c ---- */
+
+/* True if it has started the flush of the handle's close, which need not wait. */
+bool close_behind(struct client_handle *h);
+/* Of client_data.closers_timer. */
+void close_behind_on_timer(void *data);
 
 /* ---- commit.c ---- */
 

@@ -517,6 +517,8 @@ void gate_submit(struct data_call *call)
     copy->has_waited = !delegs_may_run(call);
     file_hold(copy->f);
     list_append(&fd->waiting, &copy->node);
+    if (!list_empty(&fd->closer_node))
+        close_behind_hurry(c);
     /* The timer is a little late, so that a delegation request that fails now gives the reason. */
     if (has_timer(copy)) {
         loop_timer_init(&copy->timer, c->loop, on_call_late, copy);

@@ -11,8 +11,8 @@
  *
  * The program was usually already told that its write has succeeded. So a mount's request has no
  * deadline, and its pieces are kept after the reply, in case a power cut takes them (resend.c). A
- * request that the servers refuse permanently drops its data, and leaves an error for the next close
- * or fsync (note_failure).
+ * request that the servers refuse permanently drops its data, and leaves an error for the next
+ * close or fsync (note_failure).
  *
  * `moved_ms` is the time at which the file's writes last made progress. The deadline of a flush
  * counts from it, so that a slow link causes no timeout (B21). */
@@ -330,7 +330,8 @@ static void send_window(struct window *w)
 void write_send(struct file_data *fd)
 {
     struct client *c = fd->f->c;
-    if (c->closing || c->session.id == 0 || file_is_stranded(fd->f))
+    if (c->closing || c->session.id == 0 || file_is_stranded(fd->f) ||
+        !list_empty(&fd->closer_node))
         return;
     if (fd->push)
         LIST_EACH(node, &fd->windows_unsent) {
