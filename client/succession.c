@@ -156,8 +156,7 @@ struct restoring {
     uint64_t changes_lost;
 };
 
-/* Rebuilds a file with its errors. Leaves a reference to the file, which
- * resume_file drops. */
+/* Rebuilds a file with its errors. Leaves a reference to the file, which resume_file drops. */
 static void restore_inode(void *arg, const struct ledger_record *record)
 {
     const struct restoring *r = arg;
@@ -208,6 +207,18 @@ static void restore_locker(void *arg, const struct ledger_record *record)
         keep_no_more(r->c, KEPT_LOCKER, record->key);
 }
 
+/* Syncs what a mount of the previous release has written to an open file. */
+static void sync_inherited(struct client_file *f, struct slice tail)
+{
+    const struct previous_release_chunk *chunks = (const void *)tail.data;
+    for (size_t i = 0; i < tail.size / sizeof *chunks; i++) {
+        struct chunk_state *state = chunk_state_get(&file_data_get(f)->chunks, chunks[i].index);
+        chunk_state_unsynced(state, chunks[i].epoch);
+        state->is_unkept = true;
+    }
+    file_data_flush(f, FLUSH_FDATASYNC, client_deadline(f->c), flush_nobody_waits, nullptr);
+}
+
 /* Gives a restored file its delegation and its chunk map, and records what the crash has lost of
  * it. The successor may die, too. So each loss is recorded before the record that shows it
  * changes. */
@@ -245,6 +256,8 @@ static void resume_file(void *arg, const struct ledger_record *record)
          * delegation (F3). */
         if (deleg.mode != DELEG_MODE_NONE || is_unsynced)
             gate_await_map(f);
+        if (is_unsynced)
+            sync_inherited(f, record->tail);
     }
     file_drop(f);
 }

@@ -281,13 +281,13 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     if (io->crc_job)
         return; /* on_checked continues */
     if (reply->is_remote && status == -ERR_NO_SESSION) {
-        /* The leader says whether the session has ended, and session_lost then fails the write. If
-         * the write failed now, a program would start again in the same dead session. */
+        /* The leader says whether the session has ended, and session_lost then cancels the write.
+         * If it failed now, a program would start again in the same dead session. */
         session_want_reclaim(c);
         if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE || io->outlives_session)
             pause_io(io, -ERR_UNAVAILABLE);
         else
-            end(io, -ERR_IO);
+            end(io, client_is_mount(c) ? -ERR_ASK_AGAIN : -ERR_IO);
     } else if (status == 0) {
         succeed(io);
     } else if (io->kind == CHUNK_IO_READ) {

@@ -11,10 +11,6 @@
 
 enum { GROUP_SIZE = 64 };
 
-struct group {
-    struct kept_loss_bits bits;
-};
-
 static uint64_t key_of(uint64_t inode)
 {
     return inode / GROUP_SIZE;
@@ -25,9 +21,9 @@ static uint64_t bit_of(uint64_t inode)
     return UINT64_C(1) << inode % GROUP_SIZE;
 }
 
-static struct group *get_group(struct client *c, uint64_t key)
+static struct kept_loss_bits *get_group(struct client *c, uint64_t key)
 {
-    struct group *g = map_get(&c->inodes.loss_bits, key);
+    struct kept_loss_bits *g = map_get(&c->inodes.loss_bits, key);
     if (!g) {
         g = xcalloc(1, sizeof *g);
         (void)map_put(&c->inodes.loss_bits, key, g);
@@ -36,13 +32,13 @@ static struct group *get_group(struct client *c, uint64_t key)
 }
 
 /* Copies a changed group to the ledger, or frees it if it is empty. */
-static void keep_group(struct client *c, uint64_t key, struct group *g)
+static void keep_group(struct client *c, uint64_t key, struct kept_loss_bits *g)
 {
-    if (g->bits.lost == 0) {
+    if (g->lost == 0) {
         free(map_remove(&c->inodes.loss_bits, key));
         keep_no_more(c, KEPT_LOSS_BITS, key);
     } else if (c->ledger) {
-        LEDGER_PUT(c->ledger, KEPT_LOSS_BITS, key, &g->bits);
+        LEDGER_PUT(c->ledger, KEPT_LOSS_BITS, key, g);
     }
 }
 
@@ -59,8 +55,10 @@ void loss_bits_release(struct client *c)
 static void restore_group(void *arg, const struct ledger_record *record)
 {
     struct client *c = arg;
-    struct group *g = get_group(c, record->key);
-    ledger_head(record, &g->bits, sizeof g->bits);
+    struct kept_loss_bits kept;
+    ledger_head(record, &kept, sizeof kept);
+    if (kept.lost != 0)
+        get_group(c, record->key)->lost = kept.lost;
 }
 
 void loss_bits_restore(struct client *c)
@@ -70,23 +68,23 @@ void loss_bits_restore(struct client *c)
 
 void loss_bits_lose(struct client *c, uint64_t inode)
 {
-    struct group *g = get_group(c, key_of(inode));
-    g->bits.lost |= bit_of(inode);
+    struct kept_loss_bits *g = get_group(c, key_of(inode));
+    g->lost |= bit_of(inode);
     keep_group(c, key_of(inode), g);
 }
 
 bool loss_bits_is_lost(const struct client *c, uint64_t inode)
 {
-    const struct group *g = map_get(&c->inodes.loss_bits, key_of(inode));
-    return g && (g->bits.lost & bit_of(inode));
+    const struct kept_loss_bits *g = map_get(&c->inodes.loss_bits, key_of(inode));
+    return g && (g->lost & bit_of(inode));
 }
 
 bool loss_bits_take(struct client *c, uint64_t inode)
 {
     if (!loss_bits_is_lost(c, inode))
         return false;
-    struct group *g = get_group(c, key_of(inode));
-    g->bits.lost &= ~bit_of(inode);
+    struct kept_loss_bits *g = get_group(c, key_of(inode));
+    g->lost &= ~bit_of(inode);
     keep_group(c, key_of(inode), g);
     return true;
 }

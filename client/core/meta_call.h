@@ -31,6 +31,7 @@ struct meta_call {
     uint64_t rpc_id;            /* 0 = none under way */
     bool started;
     bool ends_with_session; /* the caller sets it; a commit or a batch always does */
+    bool stands_alone;      /* the caller sets it: the loss of earlier changes does not fail it */
     bool is_by_handle;      /* the caller sets it: a user may have chosen the inode's number */
     /* The caller sets it: a place in the queue that cannot be filled before this call has ended.
      * The call waits only for the entries before it, so its reply may lack later changes. Or NULL.

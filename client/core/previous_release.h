@@ -14,7 +14,10 @@ static inline bool previous_release_means_unavailable(uint16_t code, int status)
 }
 
 /* In the ledger of such a mount, the tail of a KEPT_INODE record has one of these for each chunk
- * that it has written and not synced. The bytes are gone, so a successor can only sync them. */
+ * that it has written and not synced. The bytes are gone, so a successor can only sync them.
+ *
+ * Only such a mount leaves unflushed tails. must_see_cut and on_told_synced in flush.c serve them.
+ */
 struct previous_release_chunk {
     uint64_t epoch;
     uint32_t index;

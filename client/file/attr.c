@@ -53,8 +53,10 @@ void file_send_setattr(struct client *c, const struct client_caller *who, uint64
                                                                    .mtime_ns = set->mtime_ns,
                                                                    .by_handle = by_handle});
     op->call.deadline_ms = deadline_ms;
-    if (set->valid == SETATTR_GENERATION)
+    if (set->valid == SETATTR_GENERATION) {
         op->call.passed_place = file_passed_place(file);
+        op->call.stands_alone = true;
+    }
     /* A new size or generation needs the delegation. In the next session another mount may have
      * that, and would keep writing by its old chunk map (L40). */
     op->call.ends_with_session =

@@ -40,6 +40,8 @@ void pause_driver_hear(struct client *c, const struct msg_session_alive_r *r)
         c->pause.snapshot_epoch = r->snapshot_epoch;
         (void)attr_cache_recall(&c->cache, SNAP_DIRS_KEY, client_lease_ms()); /* new times */
     }
+    if (!was_in_pause && participant_is_in_pause(&c->pause))
+        write_room_wake(c->data); /* the buffer is small now, so kept bytes must leave */
     if (participant_is_blocked(&c->pause)) {
         files_each(c, commit_file, NULL);
         queue_hurry(c);

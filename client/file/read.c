@@ -26,6 +26,7 @@
 #include "client/core/tail.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
+#include "client/file/resend.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -361,6 +362,17 @@ static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t g
     }
 }
 
+/* Adds segments for [offset, end), which is not buffered here. A stranded file has all its bytes
+ * beyond the committed end in the buffer. Its chunks may still have truncated bytes there. */
+static void add_unbuffered(struct read *r, uint64_t offset, uint64_t end, uint64_t generous_end)
+{
+    uint64_t hole = file_is_stranded(r->f) ? offset_clamp(r->f->attr.size, offset, end) : end;
+    if (offset < hole)
+        add_stored(r, offset, hole, generous_end);
+    if (hole < end)
+        (void)segment_new(r, hole, end - hole);
+}
+
 /* Returns from where on the file's tail serves a read into the page cache; else r->end. */
 static uint64_t tail_offset(const struct read *r)
 {
@@ -423,7 +435,7 @@ static void begin(struct read *r)
             s->buf = buf_ref(stretch.buf);
             s->at = stretch.at;
         } else {
-            add_stored(r, at, stop, until);
+            add_unbuffered(r, at, stop, until);
         }
         at = stop;
     }

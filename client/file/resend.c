@@ -39,19 +39,24 @@ static void strand(struct client_file *f, enum resend_state state)
     if (state == RESEND_UNPROVEN)
         write_send_cancel(fd);
     flush_rewind(fd);
-    CHUNK_STATES_EACH(chunk, &fd->chunks)
+    CHUNK_STATES_EACH(chunk, &fd->chunks) {
+        if (chunk->is_unkept)
+            file_fail(f, -ERR_FORGOTTEN);
         chunk_state_reset(chunk);
+    }
     /* The steps need the leader, and would wait behind this place in the queue. A needed place must
      * stay, so they pass that one (meta_call.h). */
     if (f->place && !queue_is_needed(f->place))
         queue_leave(f->c, f->place);
+    if (state == RESEND_UNPROVEN)
+        write_room_abandon(fd, 0); /* see write_room_wait */
     file_drop(f);
 }
 
 void resend_give_up(struct client_file *f, int status)
 {
     const struct file_data *fd = f->data;
-    bool owes_only_time = fd && fd->windows.count == 0 && f->growth == f->growth_told;
+    bool owes_only_time = fd->windows.count == 0 && f->growth == f->growth_told;
     file_hold(f);
     f->base = (struct resend_base){};
     if (!owes_only_time) {
@@ -60,7 +65,7 @@ void resend_give_up(struct client_file *f, int status)
         file_discard_pages(f);
     }
     file_data_forget_made(f);
-    file_data_abandon(f, status);
+    file_data_abandon(f, owes_only_time && client_is_mount(f->c) ? -ERR_ASK_AGAIN : status);
     file_drop(f);
 }
 
@@ -155,12 +160,12 @@ void resend_on_grant(struct client_file *f, const struct wire_attr *attr)
     if (!file_is_stranded(f))
         return;
     uint64_t first_offset = write_buf_first_offset(f->data);
-    if (resend_base_holds(&f->base, attr, f->c->session.promotion, first_offset))
-        f->resend = RESEND_DUE;
-    else
-        resend_give_up(f, -ERR_IO);
-    if (file_is_stranded(f))
-        delegs_set_unclean(f->c, f->inode, true);
+    if (!resend_base_holds(&f->base, attr, f->c->session.promotion, first_offset)) {
+        resend_give_up(f, -ERR_IO); /* may free the file */
+        return;
+    }
+    f->resend = RESEND_DUE;
+    delegs_set_unclean(f->c, f->inode, true);
 }
 
 void client_judge_writers(struct client *c, uint64_t inode, bool has_lost_lock)
@@ -183,7 +188,9 @@ static void on_step_ended(void *arg, int status)
     struct client_file *f = fd->f;
     if (status == 0 || !file_is_stranded(f))
         return;
-    bool may_pass = err_retry(status) == RETRY_LATER || status == -ERR_ASK_AGAIN ||
+    /* An unclean file has asked the leader, and full metaservers may have refused that (L44). */
+    bool is_put_off = status == -ERR_NO_SPACE && delegs_is_unclean(f->c, f->inode);
+    bool may_pass = err_retry(status) == RETRY_LATER || status == -ERR_ASK_AGAIN || is_put_off ||
                     f->resend == RESEND_UNPROVEN;
     fd->is_gap_zeroed = false;
     fd->resend_failure = may_pass ? 0 : status;

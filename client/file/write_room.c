@@ -151,12 +151,15 @@ static void on_waiter_late(void *arg)
 }
 
 /* It pushes this file, or all files if the client's limit is exceeded. The kernel does not repeat a
- * write-back, so that waits without a deadline. */
+ * write-back, so that waits without a deadline.
+ *
+ * An unproven file gets room only after its delegation is returned, and that return waits for these
+ * callers. So they do not wait. They bring only pages that the kernel has already. */
 void write_room_wait(const struct data_call *call)
 {
     struct file_data *fd = call->f->data;
     struct client *c = call->f->c;
-    if (!write_must_wait(fd)) {
+    if (!write_must_wait(fd) || fd->f->resend == RESEND_UNPROVEN) {
         call->done(call->arg, 0);
         return;
     }

@@ -24,6 +24,7 @@ struct chunk_state {
     bool blocks_new;              /* the metadata does not know: until a commit succeeds */
     bool reserved_new;            /* it was made by a reservation that has not ended */
     bool has_grown;               /* beyond synced_length, which is all that a commit may name */
+    bool is_unkept;               /* no buffer has the unsynced bytes (previous_release.h) */
     uint32_t synced_length;
 };
 

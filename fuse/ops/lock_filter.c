@@ -38,6 +38,13 @@ enum {
     CLEARED_MAX = 256, /* see struct cleared; a new thread displaces another */
 };
 
+/* Lost locks, as the worker sees them. */
+struct lock_set {
+    unsigned references, count;
+    struct holder_lock *locks;
+    uint64_t losses; /* client_lock_losses when it was made */
+};
+
 /* A request that waits or runs. The kernel bounds their number. */
 struct kept {
     struct list node; /* lock_filter.waiting */
@@ -45,18 +52,18 @@ struct kept {
     const uint8_t *request; /* in the block */
     size_t size;
     bool is_interrupted; /* the kernel has said so, and does not say it again */
-    bool is_question;    /* of the client; the request is only a header */
+    /* Not NULL for a question of the client, whose request is only a header. These are the locks of
+     * that moment, because a holder may release its lock before the question has its turn. */
+    struct lock_set *question;
 };
 
 /* All that the worker sees. */
 struct inquiry {
     struct work work;
     pid_t thread;
-    struct holder_lock *locks;
-    unsigned lock_count;
+    struct lock_set *set;
     uint32_t device[2];
-    uint64_t losses; /* client_lock_losses when `locks` was made */
-    bool is_all;     /* `locks` has all lost locks */
+    bool is_all; /* the set has all lost locks */
     bool holds;
     /* Threads that were no holders of any lock at this count of losses. */
     struct cleared {
@@ -85,6 +92,24 @@ static struct fuse_in_header header_of(const uint8_t *request)
     return header;
 }
 
+static void lock_set_drop(struct lock_set *set)
+{
+    if (!set || --set->references > 0)
+        return;
+    /* Neighbouring locks of one file share their array of openers. */
+    for (unsigned i = 0; i < set->count; i++)
+        if (i + 1 == set->count || set->locks[i + 1].inode != set->locks[i].inode)
+            free(set->locks[i].openers);
+    free(set->locks);
+    free(set);
+}
+
+static struct lock_set *lock_set_hold(struct lock_set *set)
+{
+    set->references++;
+    return set;
+}
+
 static struct kept *kept_create(struct buf *block, const uint8_t *request, size_t size)
 {
     struct kept *k = xmalloc(sizeof *k);
@@ -102,6 +127,7 @@ static void kept_destroy(struct kept *k)
         return;
     list_remove(&k->node);
     buf_unref(k->block);
+    lock_set_drop(k->question);
     free(k);
 }
 
@@ -188,13 +214,14 @@ static void inquire(struct work *work)
 {
     struct inquiry *q = CONTAINER_OF(work, struct inquiry, work);
     struct cleared *known = &q->cleared[(unsigned)q->thread % CLEARED_MAX];
-    struct cleared now = {q->thread, holder_started_ms(q->thread), q->losses};
+    const struct lock_set *set = q->set;
+    struct cleared now = {q->thread, holder_started_ms(q->thread), set->losses};
     q->holds = false;
     if (known->thread == now.thread && known->started_ms == now.started_ms &&
-        known->losses == now.losses && !q->locks->counts_children &&
-        !holder_has_open(q->thread, q->locks, q->lock_count, q->device))
+        known->losses == now.losses && !set->locks->counts_children &&
+        !holder_has_open(q->thread, set->locks, set->count, q->device))
         return;
-    q->holds = holder_holds(q->thread, q->locks, q->lock_count, q->device);
+    q->holds = holder_holds(q->thread, set->locks, set->count, q->device);
     if (!q->holds && q->is_all)
         *known = now;
 }
@@ -208,7 +235,7 @@ static void answer(const struct lock_filter *f, struct kept *take_k, bool holds)
 
 static void refuse(struct lock_filter *f, struct kept *take_k)
 {
-    if (take_k->is_question) {
+    if (take_k->question) {
         answer(f, take_k, true);
         return;
     }
@@ -233,7 +260,7 @@ static bool note_interrupt(struct lock_filter *f, uint64_t unique)
 /* A request that runs again gets its interrupt again, or its caller could not be killed. */
 static void pass(struct lock_filter *f, struct kept *take_k)
 {
-    if (take_k->is_question) {
+    if (take_k->question) {
         answer(f, take_k, false);
         return;
     }
@@ -250,11 +277,8 @@ static void on_inquired(struct work *work)
     struct lock_filter *f = CONTAINER_OF(work, struct lock_filter, inquiry.work);
     struct inquiry *q = &f->inquiry;
     struct kept *k = f->asked;
-    /* Neighbouring locks of one file share their array of openers. */
-    for (unsigned i = 0; i < q->lock_count; i++)
-        if (i + 1 == q->lock_count || q->locks[i + 1].inode != q->locks[i].inode)
-            free(q->locks[i].openers);
-    free(q->locks);
+    uint64_t losses = q->set->losses;
+    lock_set_drop(q->set);
     f->is_working = false;
     f->asked = NULL;
     loop_timer_stop(&f->patience);
@@ -263,7 +287,7 @@ static void on_inquired(struct work *work)
         return;
     if (q->holds)
         refuse(f, k);
-    else if (q->losses == client_lock_losses(f->m->client)) /* else it is looked at again */
+    else if (k->question || losses == client_lock_losses(f->m->client)) /* else it is asked again */
         pass(f, k);
 }
 
@@ -304,22 +328,40 @@ static bool ensure_pool(struct lock_filter *f)
     return f->pool != NULL;
 }
 
-static void ask(struct lock_filter *f, struct kept *k, const struct client_lost_lock *lost,
-                unsigned count)
+static struct lock_set *lock_set_create(const struct mount *m, const struct client_lost_lock *lost,
+                                        unsigned count, enum harm harm)
+{
+    struct lock_set *set = xmalloc(sizeof *set);
+    *set = (struct lock_set){.references = 1,
+                             .count = count,
+                             .locks = xcalloc(count, sizeof *set->locks),
+                             .losses = client_lock_losses(m->client)};
+    for (unsigned i = 0; i < count; i++) {
+        set->locks[i] = describe(m, &lost[i], i > 0 ? &set->locks[i - 1] : NULL);
+        set->locks[i].counts_children = harm == HARM_LOCK;
+    }
+    return set;
+}
+
+/* The lost locks that matter to the request now; NULL if there are none. */
+static struct lock_set *lock_set_of(const struct lock_filter *f, const struct kept *k)
+{
+    struct client_lost_lock *lost;
+    unsigned count = locks_against(f, k->request, k->size, &lost);
+    struct lock_set *set =
+        count > 0 ? lock_set_create(f->m, lost, count, harm_of(k->request, k->size)) : NULL;
+    free(lost);
+    return set;
+}
+
+static void ask(struct lock_filter *f, struct kept *k, struct lock_set *set)
 {
     struct inquiry *q = &f->inquiry;
-    enum harm harm = harm_of(k->request, k->size);
     q->work = (struct work){.run = inquire, .done = on_inquired};
     q->thread = (pid_t)header_of(k->request).pid;
-    q->locks = xcalloc(count, sizeof *q->locks);
-    q->lock_count = count;
-    for (unsigned i = 0; i < count; i++) {
-        q->locks[i] = describe(f->m, &lost[i], i > 0 ? &q->locks[i - 1] : NULL);
-        q->locks[i].counts_children = harm == HARM_LOCK;
-    }
+    q->set = lock_set_hold(set);
     memcpy(q->device, f->m->device, sizeof q->device);
-    q->losses = client_lock_losses(f->m->client);
-    q->is_all = harm == HARM_CHANGE;
+    q->is_all = harm_of(k->request, k->size) == HARM_CHANGE;
     CHECK(work_submit(f->pool, &q->work) == 0);
     f->is_working = true;
     f->asked = k;
@@ -330,15 +372,14 @@ static void on_advance(void *arg)
     struct lock_filter *f = arg;
     while (!f->is_working && !list_empty(&f->waiting) && !f->m->ended) {
         struct kept *k = CONTAINER_OF(f->waiting.next, struct kept, node);
-        struct client_lost_lock *lost;
-        unsigned count = locks_against(f, k->request, k->size, &lost);
-        if (count == 0 && !k->is_question) /* else the locks that it is about are released */
+        struct lock_set *set = k->question ? lock_set_hold(k->question) : lock_set_of(f, k);
+        if (!set)
             pass(f, k);
-        else if (count > 0 && ensure_pool(f))
-            ask(f, k, lost, count);
+        else if (ensure_pool(f))
+            ask(f, k, set);
         else
             refuse(f, k); /* as when the answer does not come */
-        free(lost);
+        lock_set_drop(set);
     }
     if (f->is_working && !loop_timer_is_running(&f->patience))
         loop_timer_start_ms(&f->patience, PATIENCE_MS);
@@ -360,8 +401,13 @@ static void hold(struct lock_filter *f, struct kept *take_k)
     loop_defer_schedule(&f->advance);
 }
 
+/* The questions of one loss come in a row, and share their set. */
 static void on_question(void *arg, const struct client_handle *h)
 {
+    struct lock_filter *f = arg;
+    struct lock_set *last = list_empty(&f->waiting)
+                                ? NULL
+                                : CONTAINER_OF(f->waiting.previous, struct kept, node)->question;
     const struct open_file *file = client_handle_user(h);
     const struct fuse_in_header header = {
         .len = sizeof header,
@@ -369,8 +415,10 @@ static void on_question(void *arg, const struct client_handle *h)
         .nodeid = client_handle_inode(h),
         .pid = (uint32_t)(file && file->writer != 0 ? file->writer : opener_of(h).id)};
     struct kept *k = kept_create(NULL, (const uint8_t *)&header, sizeof header);
-    k->is_question = true;
-    hold(arg, k);
+    bool is_same_loss = last && last->losses == client_lock_losses(f->m->client);
+    k->question = is_same_loss ? lock_set_hold(last) : lock_set_of(f, k);
+    CHECK(k->question != NULL); /* the client asks only if it has lost locks */
+    hold(f, k);
 }
 
 /* ---- for the mount ---- */
@@ -461,7 +509,7 @@ void lock_filter_stop(struct lock_filter *f)
     client_on_writers(f->m->client, NULL, NULL);
     f->asked = NULL;
     LIST_EACH_OF(struct kept, k, &f->waiting, node)
-        if (k->is_question)
+        if (k->question)
             refuse(f, k);
 }
 

@@ -66,7 +66,7 @@ static void sync_end(struct chunk_sync *sync, int status)
     /* The chunk was deleted, by a truncate or after a synced copy to other servers. */
     if (status == -ERR_STALE_HANDLE)
         status = 0;
-    if (status == -ERR_FORGOTTEN && client_is_mount(f->c)) {
+    if (status == -ERR_FORGOTTEN && client_is_mount(f->c) && !state->is_unkept) {
         if (f->dirty) {
             resend_after_power_cut(f); /* which cancels this sync */
             return;
@@ -80,6 +80,7 @@ static void sync_end(struct chunk_sync *sync, int status)
     } else {
         sync_failed(sync, status);
     }
+    state->is_unkept = state->is_unkept && is_late(status);
     leave_flush(sync);
     free(sync);
     flush_sync_more(flush);
