@@ -15,11 +15,12 @@ void enroll(struct server *s)
     uint64_t begun = loop_now_ms();
     const char *name = s->name;
     s->uuid = (struct uuid){{(uint8_t)name[0]}};
-    s->incarnation = 1;
+    s->incarnation = 1 + s->power_cuts;
     do { /* a brand-new cluster is not there until its first entry is applied */
         pause_ms(20);
         body = (struct bytes){0};
-        ENCODE(target_register, &body, .uuid = s->uuid, .incarnation = 1, .name = slice_str(name),
+        ENCODE(target_register, &body, .uuid = s->uuid, .incarnation = s->incarnation,
+               .memory_since = s->power_cuts ? s->incarnation : 0, .name = slice_str(name),
                .address = slice_str(name), .host = slice_str(name), .bytes_total = 100000);
         answer = ask_as_chunkserver(MSG_target_register, &body);
     } while ((answer->status == -ERR_UNAVAILABLE || answer->status == -ERR_BUSY) &&

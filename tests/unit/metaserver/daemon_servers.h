@@ -21,6 +21,7 @@ struct server {
     uint64_t incarnation, sent, background_rate;
     uint64_t index;       /* of the log, in the last reply to a heartbeat */
     uint64_t clean_index; /* for its heartbeats; at most `index` */
+    unsigned power_cuts;  /* its next registration tells of a new one */
     bool hurry;
 };
 extern struct server servers[TARGETS];
