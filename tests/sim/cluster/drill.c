@@ -10,11 +10,13 @@
 #include "common/base/stripe.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/drills_founding.h"
+#include "tests/sim/cluster/drills_resends.h"
 #include "tests/sim/cluster/points.h"
 #include "tests/sim/cluster/story.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
+#include "tests/world/net.h"
 
 enum { PIECE_BYTES = 1 << 20 };
 
@@ -160,6 +162,11 @@ int sample_write(struct sample *s, struct handle handle, uint64_t offset, uint64
 int sample_sync(struct handle handle)
 {
     return mount_call(site.clients[0], CALL(fsync, .handle = handle));
+}
+
+void await_sending(void)
+{
+    world_sleep_us(1500 * MS);
 }
 
 int sample_try_store(struct sample *s, uint64_t offset, uint64_t size)
@@ -357,6 +364,36 @@ void server_returns(struct machine *server)
     daemon_settle(&server->daemons[CHUNKSERVER]);
 }
 
+void cut_all_power(void)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_cut_power(site.servers[i]);
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_return_power(site.servers[i]);
+}
+
+static void each_path(const struct machine *client,
+                      void (*change)(const struct host *, const struct host *))
+{
+    for (unsigned i = 0; i < site.server_count; i++) {
+        change(client->host, site.servers[i]->host);
+        change(site.servers[i]->host, client->host);
+    }
+}
+
+void client_leaves(struct machine *client)
+{
+    client->silences++;
+    each_path(client, net_cut);
+}
+
+void client_returns(struct machine *client)
+{
+    each_path(client, net_repair);
+    client->silences--;
+    client->silenced_us = world_now_us();
+}
+
 struct daemon *metaserver(unsigned server)
 {
     return &site.servers[server]->daemons[METASERVER];
@@ -445,23 +482,13 @@ void expect_sound(void)
 /* ---- the story ---- */
 
 static const struct drill *const tables[] = {
-    cold_drills,       policy_drills,
-    loss_drills,       link_drills,
-    resync_drills,     store_drills,
-    class_drills,      rights_drills,
-    put_drills,        succession_drills,
-    metaserver_drills, replica_drills,
-    target_drills,     authority_drills,
-    restore_drills,    history_drills,
-    path_drills,       zone_drills,
-    figure_drills,     cache_drills,
-    owner_drills,      small_drills,
-    bundle_drills,     rewrite_drills,
-    space_drills,      silence_drills,
-    reconnect_drills,  rollback_drills,
-    time_drills,       machine_drills,
-    mark_drills,       revert_drills,
-    founding_drills,   NULL,
+    cold_drills,       policy_drills,    loss_drills,     link_drills,      resync_drills,
+    store_drills,      class_drills,     rights_drills,   put_drills,       succession_drills,
+    metaserver_drills, replica_drills,   target_drills,   authority_drills, restore_drills,
+    history_drills,    path_drills,      zone_drills,     figure_drills,    cache_drills,
+    owner_drills,      small_drills,     bundle_drills,   rewrite_drills,   space_drills,
+    silence_drills,    reconnect_drills, rollback_drills, time_drills,      machine_drills,
+    mark_drills,       revert_drills,    founding_drills, resend_drills,    NULL,
 };
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */

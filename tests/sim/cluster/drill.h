@@ -54,7 +54,7 @@ struct sample {
 
 /* With `cairn cp`, so it is synced. */
 struct sample sample_put(const char *path, uint64_t size);
-/* On the first client, which closes it without a sync. */
+/* On the first client. In a private directory, its close returns before its sync. */
 struct sample sample_write_new(const char *path, uint64_t size);
 /* Through the first client, and synced. The size may be 0. */
 struct sample sample_create(const char *path, uint64_t size);
@@ -68,6 +68,9 @@ void sample_close(struct handle handle);
 /* Writes new bytes there, also into s->data, which grows as the file does. Returns the status. */
 int sample_write(struct sample *s, struct handle handle, uint64_t offset, uint64_t size);
 int sample_sync(struct handle handle);
+/* Returns when a mount has sent the writes of its open files. It syncs them only 5 s after the
+ * first. */
+void await_sending(void);
 /* Opens it, writes new bytes, syncs, and closes it. The first form returns the first error. */
 int sample_try_store(struct sample *s, uint64_t offset, uint64_t size);
 void sample_store(struct sample *s, uint64_t offset, uint64_t size);
@@ -119,6 +122,11 @@ bool is_listed_as_damaged(const char *path);
 /* Kills its chunkserver, until server_returns. */
 void server_leaves(struct machine *server);
 void server_returns(struct machine *server);
+/* All servers lose power, and get it back at once. */
+void cut_all_power(void);
+/* Cuts its paths to and from all servers, until client_returns. It may lose its session. */
+void client_leaves(struct machine *client);
+void client_returns(struct machine *client);
 /* Servers count from 0, as in site.servers. A range ends before `end`. */
 struct daemon *metaserver(unsigned server);
 struct daemon *chunkserver(unsigned server);

@@ -324,19 +324,18 @@ static void lock_leases_of_a_sleeping_mount(void)
     EXPECT(sees_lock(READER) && !mount_has_lost_since(site.clients[READER], begun_us));
 }
 
-/* ---- an eviction that loses nothing fails no fsync ---- */
+/* ---- an eviction fails no fsync ---- */
 
 static void evict_first_mount(void)
 {
     insist(GOOD, "client evict %" PRIu64 " --yes", mount_on_eviction(site.clients[0]));
 }
 
-static struct handle commit_without_sync(struct sample *s)
+static struct handle append_without_sync(struct sample *s)
 {
     struct handle handle = sample_open(s, OPEN_WRITE);
     EXPECT(sample_write(s, handle, s->size, BLOCK_SIZE) == 0);
-    must_call(CALL(flush, .handle = handle));
-    world_sleep_us(100 * MS); /* a close may leave the commit to the background */
+    await_sending();
     return handle;
 }
 
@@ -357,14 +356,14 @@ static void fsync_after_an_eviction(void)
         (void)snprintf(path, sizeof path, "d/f%u", number++);
         s = sample_create(path, BLOCK_SIZE);
     } while (site.servers[server_in_chain(&s, 0)] == watch.leader);
-    struct handle handle = commit_without_sync(&s);
+    struct handle handle = append_without_sync(&s);
     net_cut(watch.leader->host, site.clients[0]->host);
     evict_first_mount();
     world_sleep_us(1500 * MS);
     world_spawn(reconnect_first_mount, NULL);
     EXPECT(sample_sync(handle) == 0);
     sample_close(handle);
-    sample_check(&s);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
 }
 
 static void evict_and_start_chunkservers(void *arg)
@@ -377,12 +376,12 @@ static void evict_and_start_chunkservers(void *arg)
 static void fsync_across_an_eviction(void)
 {
     struct sample s = sample_create("d/f", BLOCK_SIZE);
-    struct handle handle = commit_without_sync(&s);
+    struct handle handle = append_without_sync(&s);
     chunkservers_stop(0, site.server_count);
     world_spawn(evict_and_start_chunkservers, NULL);
     EXPECT(sample_sync(handle) == 0);
     sample_close(handle);
-    sample_check(&s);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
 }
 
 #define LOCK_DRILL(name) DRILL(name, 3, 1, 2, .metaservers = 3, .clients = MOUNTS)

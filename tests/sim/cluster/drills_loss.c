@@ -63,40 +63,33 @@ static void cow_beside_commit(void)
 
 /* ---- E5 ---- */
 
-static void overwrite_and_close(struct sample *s)
+static struct handle overwrite_without_sync(struct sample *s)
 {
     struct handle handle = sample_open(s, OPEN_WRITE);
     EXPECT(sample_write(s, handle, 0, MIB) == 0);
-    sample_close(handle);
+    await_sending();
+    return handle;
 }
 
-static void cut_all_power(void)
-{
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_cut_power(site.servers[i]);
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_return_power(site.servers[i]);
-    verdict_heals(false);
-}
-
-/* One file is closed before a blackout, and one after it. Both cool, and then get their fsync. */
+/* One file is written before a blackout, and one after it. Both cool, and then get their fsync. */
 static void fsync_after_cooling(void)
 {
-    struct sample cut = sample_put("d/cut", 2 * MIB), kept = sample_put("d/kept", 2 * MIB);
-    overwrite_and_close(&cut);
+    struct sample early = sample_put("d/early", 2 * MIB), late = sample_put("d/late", 2 * MIB);
+    struct handle of_early = overwrite_without_sync(&early);
     cut_all_power();
-    overwrite_and_close(&kept);
+    must_call(CALL(release, .handle = of_early));
+    verdict_heals(false);
+    must_call(CALL(release, .handle = overwrite_without_sync(&late)));
     cool_all();
-    EXPECT(is_cold(&cut) && is_cold(&kept));
-    EXPECT(sample_sync(sample_open(&kept, OPEN_WRITE)) == 0);
-    sample_check(&kept);
-    if (sample_sync(sample_open(&cut, OPEN_WRITE)) == 0)
-        sample_check(&cut);
+    EXPECT(is_cold(&early) && is_cold(&late));
+    EXPECT(sample_sync(sample_open(&early, OPEN_WRITE)) == 0);
+    EXPECT(sample_sync(sample_open(&late, OPEN_WRITE)) == 0);
+    EXPECT(sample_try(site.clients[1], &early) == 0 && sample_try(site.clients[1], &late) == 0);
 }
 
 /* ---- F3 ---- */
 
-/* Another mount has overwritten the source, and closed it without a sync. */
+/* Another mount has overwritten the source, and still has it open. It dies in the blackout. */
 static void clone_of_unsynced_writes(void)
 {
     struct sample s = sample_put("d/f", 2 * MIB);
@@ -106,30 +99,11 @@ static void clone_of_unsynced_writes(void)
     EXPECT(mount_call(writer, open) == 0);
     EXPECT(mount_call(writer, CALL(write, .handle = open->handle, .size = MIB, .data = s.data)) ==
            0);
-    EXPECT(mount_call(writer, CALL(flush, .handle = open->handle)) == 0);
+    await_sending();
     struct sample clone = sample_clone(&s, "d/clone");
+    daemon_kill(&writer->daemons[MOUNT]);
     cut_all_power();
     sample_check(&clone);
-}
-
-/* ---- D33 ---- */
-
-/* The leader needs several steps to read so many tails. All become durable without a sync. */
-static void many_tails(void)
-{
-    enum { CHUNKS = 2500 };
-    struct sample s = sample_create("f", 1);
-    struct handle handle = sample_open(&s, OPEN_WRITE);
-    for (uint64_t i = 1; i <= CHUNKS; i++)
-        EXPECT(mount_call(site.clients[0], CALL(write, .handle = handle, .offset = i * CHUNK_SIZE,
-                                                .size = 1, .data = s.data)) == 0);
-    sample_close(handle);
-    world_sleep_us(MINUTE);
-    cut_all_power();
-    world_sleep_us(10 * SECOND); /* for a cut */
-    struct call *look = CALL(getattr, .inode = s.inode);
-    EXPECT(mount_call(site.clients[1], look) == 0 &&
-           look->attr.size == (uint64_t)CHUNKS * CHUNK_SIZE + 1);
 }
 
 /* ---- E6, E7 ---- */
@@ -602,7 +576,6 @@ const struct drill loss_drills[] = {
     DRILL(cow_beside_commit, 3, 2, 2),
     DRILL(fsync_after_cooling, 3, 2, 2),
     DRILL(clone_of_unsynced_writes, 3, 2, 2),
-    DRILL(many_tails, 2, 1, 2),
     DRILL(rot_in_all_parts, 3, 2, 2),
     DRILL(rot_in_zeros, 3, 2, 2),
     DRILL(strays_heal_dead_disks, 4, 2, 2),

@@ -254,14 +254,6 @@ static void other_hosts_see_the_size_of_a_reservation(void)
 
 /* ---- a sync on the last write ---- */
 
-static void cut_all_power(void)
-{
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_cut_power(site.servers[i]);
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_return_power(site.servers[i]);
-}
-
 static void the_last_write_syncs_its_chunk(void)
 {
     struct sample s = sample_create("d/file", FILE_BYTES);
@@ -272,12 +264,14 @@ static void the_last_write_syncs_its_chunk(void)
     cut_all_power();
     AWAIT(sample_try(site.clients[1], &s) == 0);
 
-    /* It cannot make up for an earlier write that a power cut has taken. */
-    EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0);
-    must_call(CALL(flush, .handle = handle));
+    /* It does not count for an earlier write that a power cut has taken, which is sent again. */
+    EXPECT(sample_write(&s, handle, 0, FILE_BYTES) == 0);
+    await_sending();
     cut_all_power();
-    EXPECT(sample_write(&s, handle, 2 * BLOCK_SIZE, BLOCK_SIZE) == 0);
-    EXPECT(fdatasync_of(handle) == -ERR_FORGOTTEN);
+    EXPECT(sample_write(&s, handle, FILE_BYTES, BLOCK_SIZE) == 0);
+    EXPECT(fdatasync_of(handle) == 0);
+    kill_writer();
+    AWAIT(sample_try(site.clients[1], &s) == 0);
 }
 
 const struct drill mark_drills[] = {

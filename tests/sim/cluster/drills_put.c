@@ -45,14 +45,6 @@ static uint64_t log_length(void)
     return index;
 }
 
-static void cut_power_of_all_servers(void)
-{
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_cut_power(site.servers[i]);
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_return_power(site.servers[i]);
-}
-
 /* The second round replaces files that the mount has read. Without puts, a file takes three or four
  * entries. */
 static void puts_outlive_a_power_cut(void)
@@ -61,7 +53,7 @@ static void puts_outlive_a_power_cut(void)
         write_sources();
         uint64_t before = log_length();
         insist(GOOD, "cp -r /tmp/tree cairn:/d");
-        cut_power_of_all_servers();
+        cut_all_power();
         EXPECT(log_length() - before < 5 * FILES / 2);
         check_copies();
     }
@@ -71,11 +63,11 @@ static void puts_outlive_a_power_cut(void)
 static void cut_power_soon(void *arg)
 {
     world_sleep_us(world_between(SECOND, 3 * SECOND));
-    cut_power_of_all_servers();
+    cut_all_power();
     *(bool *)arg = true;
 }
 
-/* The first files are written without a flush, so the command must copy them again. */
+/* A tool keeps no writes, so the command must copy a file again if the cut has taken some. */
 static void puts_meet_a_power_cut(void)
 {
     bool has_cut = false;
@@ -84,7 +76,7 @@ static void puts_meet_a_power_cut(void)
     int status = CAIRN("cp -r --bwlimit 400K /tmp/tree cairn:/d");
     EXPECT(has_cut && status == EXIT_GOOD);
     check_copies();
-    AWAIT(!health_says("LOST")); /* of those files' first chunks, which are garbage */
+    AWAIT(!health_says("LOST")); /* of such a file's first chunk, which is garbage */
     expect_sound();
 }
 

@@ -10,35 +10,13 @@
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/net.h"
 
-static void each_path(const struct machine *client,
-                      void (*change)(const struct host *, const struct host *))
-{
-    for (unsigned i = 0; i < site.server_count; i++) {
-        change(client->host, site.servers[i]->host);
-        change(site.servers[i]->host, client->host);
-    }
-}
-
-static void cut_off(struct machine *client)
-{
-    client->silences++;
-    each_path(client, net_cut);
-}
-
-static void reconnect(struct machine *client)
-{
-    each_path(client, net_repair);
-    client->silences--;
-    client->silenced_us = world_now_us();
-}
-
 /* ---- removals without a trash ---- */
 
 /* The next change in the directory then waits 5 s. */
 static void fall_silent_with_a_lease(struct machine *client, uint64_t dir)
 {
     EXPECT(mount_call(client, CALL(getattr, .inode = dir)) == 0);
-    cut_off(client);
+    client_leaves(client);
 }
 
 static uint64_t begin_without_trash(void)
@@ -66,7 +44,7 @@ static void reconnect_during_a_create(void)
     struct call *create = CALL(create, .inode = dir, .name = "f", .flags = OPEN_READ | OPEN_WRITE);
     struct call *removal = CALL(unlink, .inode = dir, .name = "f");
     world_sleep_us(3 * SECOND);
-    cut_off(site.clients[0]);
+    client_leaves(site.clients[0]);
     net_repair(site.clients[0]->host, watch.leader->host);
     world_spawn(call_on_first, create);
     world_sleep_us(100 * MS);
@@ -75,7 +53,7 @@ static void reconnect_during_a_create(void)
     fall_silent_with_a_lease(site.clients[2], dir);
     world_spawn(call_on_second, removal);
     world_sleep_us(100 * MS);
-    reconnect(site.clients[0]);
+    client_returns(site.clients[0]);
     AWAIT(create->is_done && removal->is_done);
     EXPECT(create->status == 0 && removal->status == 0);
     EXPECT(sample_write(&s, create->handle, 0, 100) == 0 && sample_sync(create->handle) == 0);
@@ -99,7 +77,7 @@ static void removal_without_a_reply(void)
     fall_silent_with_a_lease(site.clients[1], dir);
     EXPECT(mount_call(site.clients[0], CALL(unlink, .inode = dir, .name = "f")) == -ERR_TIMEOUT);
     world_sleep_us(10 * SECOND);
-    reconnect(site.clients[1]);
+    client_returns(site.clients[1]);
     sample_close(handle);
     world_sleep_us(MINUTE);
     EXPECT(replicas_of(s.inode).count == 0);
@@ -121,7 +99,7 @@ static void rename_without_a_reply(void)
                                             .other_name = "f")) == -ERR_TIMEOUT);
     EXPECT(mount_call(site.clients[0], CALL(lookup, .inode = to, .name = "f")) == -ERR_NO_ENTRY);
     world_sleep_us(10 * SECOND);
-    reconnect(site.clients[2]);
+    client_returns(site.clients[2]);
     for (unsigned i = 0; i < 2; i++)
         EXPECT(mount_call(site.clients[i], CALL(lookup, .inode = to, .name = "f")) == 0);
 }
@@ -141,7 +119,7 @@ static void removal_of_a_killed_caller(void)
         struct call *change = is_rename ? rename : removal;
         world_sleep_us(3 * SECOND);
         if (is_in_socket)
-            cut_off(site.clients[0]);
+            client_leaves(site.clients[0]);
         else
             fall_silent_with_a_lease(site.clients[1], dir);
         world_spawn(call_on_first, change);
@@ -149,10 +127,10 @@ static void removal_of_a_killed_caller(void)
         EXPECT(mount_call(site.clients[0], CALL(kill, .inode = dir)) == 0);
         AWAIT(change->is_done);
         if (is_in_socket)
-            reconnect(site.clients[0]);
+            client_returns(site.clients[0]);
         world_sleep_us(15 * SECOND);
         if (!is_in_socket)
-            reconnect(site.clients[1]);
+            client_returns(site.clients[1]);
         EXPECT(mount_call(site.clients[2], CALL(lookup, .inode = dir, .name = path + 2)) == 0);
         EXPECT(sample_try(site.clients[2], &s) == 0);
     }
@@ -194,7 +172,7 @@ static void overwrite_on_second(struct sample *s)
 
 static void expect_on_third(const struct sample *s)
 {
-    reconnect(site.clients[2]);
+    client_returns(site.clients[2]);
     world_sleep_us(10 * SECOND);
     EXPECT(sample_try(site.clients[2], s) == 0);
 }
@@ -239,13 +217,13 @@ static void truncate_into_the_next_session(void)
     struct handle handle = sample_open(&s, OPEN_WRITE);
     struct call *truncate = CALL(truncate, .handle = handle);
     struct call *open = CALL(open, .inode = s.inode, .flags = OPEN_READ | OPEN_WRITE);
-    cut_off(site.clients[0]);
+    client_leaves(site.clients[0]);
     world_sleep_us(2800 * MS);
     world_spawn(call_on_first, truncate);
     EXPECT(mount_call(site.clients[1], open) == 0);
     EXPECT(mount_call(site.clients[1],
                       CALL(read, .handle = open->handle, .size = 1, .data = s.data)) == 0);
-    reconnect(site.clients[0]);
+    client_returns(site.clients[0]);
     AWAIT(truncate->is_done);
     EXPECT(truncate->status == -ERR_ASK_AGAIN);
     EXPECT(mount_call(site.clients[1],
@@ -294,7 +272,7 @@ static void election_beside_a_dead_writer(void)
     mount_first_hard();
     struct sample other = sample_put("d/other", 100), s = sample_put("d/f", 100);
     EXPECT(sample_write(&s, sample_open(&s, OPEN_WRITE), 0, 100) == 0);
-    cut_off(site.clients[0]);
+    client_leaves(site.clients[0]);
     change_leader();
     expect_prompt_use(&other);
 }
@@ -393,9 +371,9 @@ static void election_with_unsent_data(void)
 
 static void cut_first_off_briefly(void)
 {
-    cut_off(site.clients[0]);
+    client_leaves(site.clients[0]);
     world_sleep_us(8 * SECOND);
-    reconnect(site.clients[0]);
+    client_returns(site.clients[0]);
 }
 
 static void reconnect_with_unsent_data(void)
@@ -403,25 +381,47 @@ static void reconnect_with_unsent_data(void)
     write_to_a_down_server(cut_first_off_briefly);
 }
 
-/* B36: the write fails while its bytes are still in the first mount's socket. */
-static void write_without_a_reply(void)
+/* ---- a change for a server that is out of reach ---- */
+
+/* Opens a file on the first mount, which then cannot reach that file's server. */
+static struct handle lose_path_to(struct sample *ret_sample)
 {
     site.tune_mount = make_first_impatient;
     remount();
-    struct sample s = put_beside(watch.leader);
-    struct handle handle = sample_open(&s, OPEN_WRITE);
-    struct call *open = CALL(open, .inode = s.inode, .flags = OPEN_WRITE);
-    const struct host *server = server_of(&s)->host;
+    *ret_sample = put_beside(watch.leader);
+    struct handle handle = sample_open(ret_sample, OPEN_WRITE);
     server_leaves(watch.leader); /* it would relay */
-    EXPECT(sample_write(&s, handle, 0, 100) == 0 && sample_sync(handle) == 0);
-    net_cut(site.clients[0]->host, server);
-    EXPECT(sample_write(&s, handle, 0, 100) == 0 && sample_sync(handle) != 0);
+    EXPECT(sample_write(ret_sample, handle, 0, 100) == 0 && sample_sync(handle) == 0);
+    net_cut(site.clients[0]->host, server_of(ret_sample)->host);
+    return handle;
+}
+
+/* Only the call that waits fails. The write arrives without another one. */
+static void write_without_a_reply(void)
+{
+    struct sample s;
+    struct handle handle = lose_path_to(&s);
+    EXPECT(sample_write(&s, handle, 0, 100) == 0 && sample_sync(handle) == -ERR_TIMEOUT);
+    world_sleep_us(2 * MINUTE);
+    net_repair(site.clients[0]->host, server_of(&s)->host);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
+    EXPECT(sample_sync(handle) == 0);
+}
+
+/* B36: the call fails while its request is still in the first mount's socket. */
+static void punch_without_a_reply(void)
+{
+    struct sample s;
+    struct handle handle = lose_path_to(&s);
+    struct call *punch = CALL(allocate, .handle = handle, .flags = CLIENT_PUNCH_HOLE, .size = 100);
+    struct call *open = CALL(open, .inode = s.inode, .flags = OPEN_WRITE);
+    EXPECT(mount_call(site.clients[0], punch) == -ERR_TIMEOUT);
     s.data[0]++;
     EXPECT(mount_call(site.clients[1], open) == 0);
     EXPECT(mount_call(site.clients[1],
                       CALL(write, .handle = open->handle, .size = 100, .data = s.data)) == 0);
     EXPECT(mount_call(site.clients[1], CALL(fsync, .handle = open->handle)) == 0);
-    net_repair(site.clients[0]->host, server);
+    net_repair(site.clients[0]->host, server_of(&s)->host);
     world_sleep_us(10 * SECOND);
     EXPECT(sample_try(site.clients[1], &s) == 0);
 }
@@ -437,6 +437,7 @@ const struct drill reconnect_drills[] = {
     DRILL(removal_of_a_killed_caller, 3, 1, 2, .clients = 3),
     DRILL(truncate_without_a_reply, 3, 1, 2, .clients = 3),
     DRILL(write_without_a_reply, 2, 1, 1, .clients = 2),
+    DRILL(punch_without_a_reply, 2, 1, 1, .clients = 2),
     DRILL(truncate_into_the_next_session, 3, 1, 2, .clients = 3),
     {NULL, NULL, {0}},
 };

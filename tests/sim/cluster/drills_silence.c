@@ -34,14 +34,6 @@ static void start_job(void (*tune_mount)(const struct host *, struct client_opti
     handle = sample_open(&file, OPEN_READ | OPEN_WRITE);
 }
 
-static void each_path(void (*change)(const struct host *, const struct host *))
-{
-    for (unsigned i = 0; i < site.server_count; i++) {
-        change(site.clients[0]->host, site.servers[i]->host);
-        change(site.servers[i]->host, site.clients[0]->host);
-    }
-}
-
 static void write_more(void)
 {
     EXPECT(sample_write(&file, handle, file.size, 100) == 0);
@@ -50,8 +42,7 @@ static void write_more(void)
 static void cut_off(void)
 {
     write_more();
-    site.clients[0]->silences++;
-    each_path(net_cut);
+    client_leaves(site.clients[0]);
     cut_us = world_now_us();
 }
 
@@ -59,9 +50,7 @@ static void reconnect_at(uint64_t after_cut_us)
 {
     EXPECT(world_now_us() < cut_us + after_cut_us);
     world_sleep_us(cut_us + after_cut_us - world_now_us());
-    each_path(net_repair);
-    site.clients[0]->silences--;
-    site.clients[0]->silenced_us = world_now_us();
+    client_returns(site.clients[0]);
 }
 
 static void expect_no_loss(void)
@@ -284,33 +273,49 @@ static int try_file(void)
     return status;
 }
 
-/* L75: the holder is heard, but cannot write out. Each request ends before its time does. */
-static void silent_servers_and_short_timeout(void)
+/* While this path is up, the first mount is heard. It cannot write out, although all shards are
+ * available. */
+static void set_path_to_leader(void (*set)(const struct host *, const struct host *))
+{
+    set(site.clients[0]->host, watch.leader->host);
+    set(watch.leader->host, site.clients[0]->host);
+}
+
+static void start_job_without_relay(void)
 {
     start_job(make_second_impatient);
-    chunkservers_kill(0, site.server_count);
-    cut_us = world_now_us();
-    write_more();
+    server_leaves(watch.leader);
+    world_sleep_us(2 * MINUTE); /* beyond down_out */
+}
+
+/* L75: each request ends before the holder's time does. The write outlives the session. */
+static void silent_servers_and_short_timeout(void)
+{
+    start_job_without_relay();
+    cut_off();
+    set_path_to_leader(net_repair);
     while (!mount_has_lost_since(site.clients[0], cut_us) && has_passed(cut_us, 0, MINUTE)) {
         (void)try_file();
         world_sleep_us(3 * SECOND);
     }
     EXPECT(has_passed(cut_us, 30 * SECOND, 50 * SECOND));
-    chunkservers_start(0, site.server_count);
+    set_path_to_leader(net_cut);
+    client_returns(site.clients[0]);
+    EXPECT(sample_sync(handle) == 0 && sample_try(site.clients[1], &file) == 0);
 }
 
 /* It needs some seconds to write out, and meanwhile the second request comes. */
 static void silent_holder_returns_after_a_timeout(void)
 {
-    start_job(make_second_impatient);
+    start_job_without_relay();
     cut_off();
     EXPECT(try_file() != 0);
-    world_sleep_us(MINUTE);
-    chunkservers_kill(0, site.server_count);
-    reconnect_at(80 * SECOND);
+    world_sleep_us(78 * SECOND);
+    set_path_to_leader(net_repair);
     world_sleep_us(8 * SECOND);
-    (void)try_file();
-    chunkservers_start(0, site.server_count);
+    EXPECT(try_file() != 0);
+    set_path_to_leader(net_cut);
+    client_returns(site.clients[0]);
     expect_no_loss();
 }
 

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "tests/sim/cluster/drill.h"
-#include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -110,26 +109,36 @@ static void await_syncfs(struct drive *drive, const struct disk_call *call)
     world_sleep_us(MS);
 }
 
-/* Many small files are closed without a sync, so the background flush uses syncfs. No other flush
- * runs beside it. Each file then still has its mark, which proves that the kill has lost nothing.
- */
+/* A mount stalls before it syncs many small files, so the background flush uses syncfs. No other
+ * flush runs beside it. Each file then still has its mark, which proves that the kill has lost
+ * nothing. */
 static void kill_in_a_syncfs(void)
 {
     enum { FILES = 160 }; /* each of two disks gets more than SYNCFS_FROM */
     struct sample s[FILES];
+    struct handle handles[FILES];
+    struct daemon *mount = &site.clients[0]->daemons[MOUNT];
     char path[NAME_SIZE];
     for (unsigned i = 0; i < FILES; i++) {
         (void)snprintf(path, sizeof path, "d/f%u", i);
-        s[i] = sample_write_new(path, 100);
+        s[i] = sample_create(path, 0);
+        handles[i] = sample_open(&s[i], OPEN_WRITE);
     }
+    for (unsigned i = 0; i < FILES; i++)
+        EXPECT(sample_write(&s[i], handles[i], 0, 100) == 0);
+    await_sending();
+    mount->pauses++;
+    daemon_settle(mount);
     site.on_disk_call = await_syncfs;
     EXPECT(world_wait(&ambush.waiter, world_now_us() + MINUTE));
     server_leaves(ambush.hit);
     server_returns(ambush.hit);
+    mount->pauses--;
+    daemon_settle(mount);
     expect_sound();
     EXPECT(watch.forgot_us == 0);
     for (unsigned i = 0; i < FILES; i++)
-        sample_check(&s[i]);
+        EXPECT(sample_try(site.clients[1], &s[i]) == 0);
 }
 
 /* ---- a scan that outlasts down_out ---- */
@@ -224,62 +233,6 @@ static void a_scrub_passes_deleted_chunks(void)
     EXPECT(run_on(site.admin, 10 * MINUTE, "cairn scrub --wait").status == EXIT_GOOD);
 }
 
-/* ---- a power cut takes the end of an open file ---- */
-
-static uint64_t size_seen_by(struct machine *client, uint64_t inode)
-{
-    struct call *getattr = CALL(getattr, .inode = inode);
-    EXPECT(mount_call(client, getattr) == 0);
-    return getattr->attr.size;
-}
-
-/* P11: the writer still has the file open, and holds its delegation. */
-static void a_cut_reaches_the_writer(void)
-{
-    struct sample s;
-    unsigned holder = 0; /* the first server has the metaserver */
-    for (char path[] = "d/a"; holder == 0; path[2]++) {
-        s = sample_put(path, MIB);
-        holder = server_in_chain(&s, 0);
-    }
-    struct handle handle = sample_open(&s, OPEN_WRITE | OPEN_READ);
-    EXPECT(sample_write(&s, handle, MIB, MIB) == 0);
-    must_call(CALL(flush, .handle = handle));
-    world_sleep_us(SECOND / 5);
-    machine_cut_power(site.servers[holder]);
-    machine_return_power(site.servers[holder]);
-    world_sleep_us(20 * SECOND);
-    uint64_t size = size_seen_by(site.clients[0], s.inode);
-    EXPECT(size == MIB && size == size_seen_by(site.clients[1], s.inode));
-}
-
-static void return_all_power(void *)
-{
-    world_sleep_us(5 * SECOND);
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_return_power(site.servers[i]);
-}
-
-/* The fsync begins in a blackout that has taken the file's only chunk. It reports that loss. The
- * next succeeds, although no other call makes the mount fetch the new chunk map. In half of the
- * seeds the file also has an append that is not committed. */
-static void fsync_across_a_cut(void)
-{
-    struct sample s = sample_write_new("d/f", MIB / 8);
-    struct handle handle = sample_open(&s, OPEN_WRITE);
-    world_sleep_us(200 * MS); /* until the close is committed */
-    if (world_one_in(2)) {
-        EXPECT(sample_write(&s, handle, s.size, 100) == 0);
-        world_sleep_us(world_below(2 * SECOND));
-    }
-    for (unsigned i = 0; i < site.server_count; i++)
-        machine_cut_power(site.servers[i]);
-    world_spawn(return_all_power, NULL);
-    EXPECT(sample_sync(handle) != 0);
-    verdict_heals(false);
-    EXPECT(sample_sync(handle) == 0);
-}
-
 /* D31: both members have given up a chunk, and their disks are full. The last copy returns as a
  * stray, over a long path. A read does not fail while the repair is on its way to that block. */
 static void reads_wait_for_a_returning_stray(void)
@@ -362,8 +315,6 @@ const struct drill store_drills[] = {
     DRILL(a_dead_chunk_is_no_loss, 1, 1, 1, .shards = 1),
     DRILL(damage_is_listed_from_afar, 3, 2, 2, .shards = 256),
     DRILL(reads_wait_for_a_returning_stray, 4, 1, 2),
-    DRILL(fsync_across_a_cut, 3, 1, 2),
-    DRILL(a_cut_reaches_the_writer, 3, 2, 1),
     DRILL(a_scrub_passes_deleted_chunks, 2, 1, 2),
     DRILL(scan_outlasts_down_out, 3, 1, 2),
     DRILL(power_cuts_in_a_directory_move, 2, 1, 1),

@@ -62,6 +62,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_figures.c \
     %D%/drills_reconnects.c \
     %D%/drills_replicas.c \
+    %D%/drills_resends.c %D%/drills_resends.h \
     %D%/drills_restore.c \
     %D%/drills_reverts.c \
     %D%/drills_rewrites.c \
