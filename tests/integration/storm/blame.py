@@ -1,9 +1,11 @@
 """Which hosts have had a fault, and so which calls and commands may fail. P5 promises that none does while one server is affected.
+A call on a mount waits for the servers, however many are affected.
 
-All is read from the journal, so any process may ask. Times are those of time.time()."""
+All is read from the journal and the logs, so any process may ask. Times are those of time.time()."""
 import errno, math, re
 
 import journal
+from machines import MOUNT, read_text
 
 AFTERMATH_S = 20  # a fault that has ended so long ago may still have effects
 NEVER_BY_A_FAULT = (errno.EACCES, errno.EPERM, errno.EINVAL, errno.EISDIR, errno.ENOTDIR, errno.EROFS, errno.EXDEV)
@@ -36,23 +38,36 @@ def has_event(pattern, since):
     return any(ended + AFTERMATH_S >= since for _, ended in journal.events(pattern))
 
 
-def for_call(hosts, since, error=None):
-    """The excuse for a call on one of these hosts that has failed since then, or None. `error` is its errno, if it has one."""
+def has_lost_session(client, since):
+    """Whether its mount has died or lost its session since then. The errors of that may come when the shards have recovered."""
+    ends = [ended for _, ended in journal.events(rf'(kill/\d+ mount|crash_mount/\d+) of {client}$')]
+    ends += map(journal.moment, re.findall(r'^(\S+) .*session\.lost', read_text(client.log(MOUNT)), re.M))
+    health = journal.lines('health')
+    return any(recovered(health, ended + AFTERMATH_S) >= since for ended in ends)
+
+
+def for_rot(since):
+    return 'rot_while_alone' if any(map(is_server, faulty(since))) and journal.events('rot/') else None
+
+
+def for_call(clients, since, error):
+    """The excuse for a call on the mount of one of these clients that has failed since then with this errno, or None."""
     if error == errno.ENOSPC:
         return 'no_space' if has_event('fill/', since) else None
     if error in NEVER_BY_A_FAULT:
         return None
+    if any(has_lost_session(client, since) for client in clients):
+        return 'lost_session'
+    return for_rot(since) if error == errno.EIO else None
+
+
+def for_command(host, since, needs_all_hosts=False):
+    """The same for a command. It has a timeout, and sends no data again."""
     names = faulty(since)
-    servers = set(filter(is_server, names))
-    if names & set(map(str, hosts)):
+    if str(host) in names:
         return 'faulty_client'
-    if len(servers) > 1:
+    if sum(map(is_server, names)) > 1:
         return 'two_servers'
-    if error is None and has_event('fill/', since):
+    if has_event('fill/', since):
         return 'no_space'
-    return 'rot_while_alone' if servers and error in (None, errno.EIO) and journal.events('rot/') else None
-
-
-def for_command(host, since, needs_all_hosts):
-    """The same for a command."""
-    return for_call([host], since) or ('command_needs_host' if needs_all_hosts and faulty(since) else None)
+    return for_rot(since) or ('command_needs_host' if needs_all_hosts and names else None)

@@ -12,9 +12,11 @@ FAILURES, SEMANTICS, PLACEMENT = 'docs/guide/failures.md', 'docs/reference/seman
 # is_gentle: it also holds with one short fault at a time. Otherwise its use there is a finding.
 Excuse = collections.namedtuple('Excuse', 'ceiling text document quotation is_gentle', defaults=[False])
 EXCUSES = {
-    'faulty_client': Excuse(600, 'a call or a command has failed while its own host had a fault',
+    'lost_session': Excuse(600, 'a call has failed after its mount had died, or had lost its session',
+                           SEMANTICS, 'Calls that depend on the old session fail with EIO or ESTALE'),
+    'faulty_client': Excuse(200, 'a command has failed while its own host had a fault',
                             FAILURES, 'If a client is cut off from the servers, or is stalled'),
-    'two_servers': Excuse(200, 'a call or a command has failed while two servers had faults',
+    'two_servers': Excuse(200, 'a command has failed while two servers had faults',
                           FAILURES, 'the failure of any two servers makes some files unavailable'),
     'no_space': Excuse(50, 'a call or a command has failed while a disk was filled',
                        SEMANTICS, 'ENOSPC can be reported as late as `fsync` or `close`'),
@@ -33,8 +35,8 @@ EXCUSES = {
     'quota_refused': Excuse(600, 'EDQUOT below the small quota, which may come early',
                             SEMANTICS, 'A call can get EDQUOT early while a mount that wrote under the quota is silent', True),
     'database_busy': Excuse(30, 'SQLite did not get its lock within 30 s, while a host had a fault',
-                            SEMANTICS, 'As long as its writes make progress, the session stays, and the waiting call may time out', True),
-    'database_unreadable': Excuse(10, 'SQLite calls its database malformed, and reads of it fail or time out',
+                            SEMANTICS, 'While its writes make progress, or data is unavailable, the session stays', True),
+    'database_unreadable': Excuse(10, 'SQLite calls its database malformed, and reads of it fail',
                                   SEMANTICS, 'A read tries every in-sync replica'),
     'unmount_failed': Excuse(2, 'an unmount reports lost data, and calls had failed or the mount had logged changes.lost',
                              SEMANTICS, 'it is reported by the fsync of a directory that is opened later, or otherwise by the unmount'),

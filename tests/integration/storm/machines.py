@@ -277,7 +277,7 @@ class Site:
             return done
 
         first, *others = self.servers
-        line = join_line(must(first.cairn('cluster', 'init', '--disk', '/mnt', '--shards', shards)))
+        line = join_line(must(first.cairn('cluster', 'init', '--disk', '/mnt', '--replicas', 2, '--shards', shards)))
         for server in others:
             must(server.cairn('join', line, '--disk', '/mnt'))
         for number, server in enumerate(self.servers[:3], 1):

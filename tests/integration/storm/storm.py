@@ -46,6 +46,7 @@ class Storm:
         excuses.is_gentle = self.stage.is_gentle
         self.workloads = self.stage.workloads = [kind(self.site, self.seed, *arguments) for kind, *arguments in WORKLOADS]
         self.first_usage, self.hung = {}, set()
+        self.last_outage = 0  # when health last showed that calls have to wait
 
     # ---- the players ----
 
@@ -105,7 +106,7 @@ class Storm:
     def find_hangs(self):
         for workload in self.workloads:
             begun = workload.step_begun.value
-            if begun and time.time() > begun + workload.hang_s and begun not in self.hung:
+            if begun and time.time() > max(begun, self.last_outage) + workload.hang_s and begun not in self.hung:
                 self.hung.add(begun)
                 workload.finding('a step hangs:', read_text(f'/proc/{workload.pid}/stack'), since=begun)
 
@@ -119,6 +120,8 @@ class Storm:
             if (codes := ['NO_LEADER'] if lines is None else sorted({line.split()[0] for line in lines})) != last:
                 journal.note('health', *codes or ['OK'])
             last = codes
+            if {'NO_LEADER', 'UNAVAILABLE', 'WAITING'} & set(codes):
+                self.last_outage = time.time()
             used = re.search(r"'bytes': (\d+)", str(self.site.ask('du', 'cairn:/quota', limit_s=3)))
             if used and int(used[1]) > QUOTA:
                 journal.finding(f'{used[1]} bytes are below the quota', since=time.time() - 10)

@@ -3,11 +3,17 @@ import contextlib, errno, multiprocessing, os, random, sqlite3, time
 
 import blame, excuses, journal
 
-CALL_LIMIT_S = 60
-
 
 class Expected(Exception):
     """Ends a step that has not failed. The step has granted an excuse or made a finding, or it wanted the refusal."""
+
+
+class CommandFailed(OSError):
+    """A command of the tool on this host, which other faults excuse than a call on a mount."""
+
+    def __init__(self, host, *arguments):
+        super().__init__(*arguments)
+        self.host = host
 
 
 class Workload(multiprocessing.get_context('fork').Process):
@@ -16,7 +22,7 @@ class Workload(multiprocessing.get_context('fork').Process):
     One that keeps a history also has `judge_snapshot(top, snapshot)`. `top` is a descriptor of its directory in the snapshot."""
     judge_snapshot = None
     pause_s = 0.15
-    hang_s = 200  # of one step: a call's limit is 60 s, closing takes another, and a mount is paused for 40 s
+    hang_s = 200  # of one step, since the last outage: a call waits for paused mounts and for hosts that are cut off
 
     def __init__(self, site, seed, directory, client=None):
         self.site, self.directory = site, directory
@@ -66,7 +72,10 @@ class Workload(multiprocessing.get_context('fork').Process):
 
     def judge_failure(self, error, begun):
         named = [client for client in self.site.clients if str(getattr(error, 'filename', '')).startswith(f'{client.mount}/')]
-        reason = blame.for_call([self.client] if self.client else named or self.site.clients, begun, getattr(error, 'errno', None))
+        if isinstance(error, CommandFailed):
+            reason = blame.for_command(error.host, begun)
+        else:
+            reason = blame.for_call([self.client] if self.client else named or self.site.clients, begun, error.errno)
         excuses.demand(reason or ('old_error' if self.has_just_failed else None), f'{self.name}:', self.doing, error, since=begun)
         self.has_just_failed = bool(reason)
 

@@ -4,7 +4,7 @@ import contextlib, errno, fcntl, glob, hashlib, multiprocessing, os, shutil, sql
 import blame, excuses
 from machines import TIMED_OUT
 from . import trash
-from .base import CALL_LIMIT_S, Expected, Workload, opened, read, write
+from .base import CommandFailed, Expected, Workload, opened, read, write
 
 SYNC_QUOTA = 6 << 20
 
@@ -52,7 +52,7 @@ class Trees(Workload):
             self.change(top, self.model)
             done = subprocess.run(['bash', '-c', self.doing, self.path(remover, self.number)], capture_output=True, text=True)
             if done.returncode != 0:
-                raise OSError(errno.EIO, done.stderr[-200:])
+                raise OSError(errno.ENOSPC if 'No space left' in done.stderr else errno.EIO, done.stderr[-200:])
             os.fsync(top)
         trash.restore(self, restorer, self.number, self.known)
         self.judge(remover, self.model)
@@ -125,12 +125,12 @@ class Bank(Workload):
             self.committed[key] = self.known = time.time()
         except sqlite3.OperationalError as error:
             if error.sqlite_errorname != 'SQLITE_BUSY':
-                raise OSError(errno.EIO, error.sqlite_errorname)
+                raise OSError(errno.ENOSPC if error.sqlite_errorname == 'SQLITE_FULL' else errno.EIO, error.sqlite_errorname)
             excuses.demand('database_busy' if blame.faulty(self.step_begun.value) else None, self.name, error, since=self.step_begun.value)
             raise Expected
         except sqlite3.DatabaseError as error:
-            # SQLite calls the database malformed, too, when a read fails with EIO: in a long outage, or at a rotten block.
-            if time.time() > self.step_begun.value + CALL_LIMIT_S or not self.is_readable():
+            # SQLite calls the database malformed, too, when a read fails with EIO, as at a rotten block.
+            if not self.is_readable():
                 excuses.grant('database_unreadable', self.name, error)
                 raise OSError(errno.EIO, str(error))
             self.finding(error, since=self.known)
@@ -210,7 +210,7 @@ class Sync(Workload):
         self.doing = words[0]
         done = self.site.admin.cairn(*words, limit_s=self.hang_s, is_quiet=True)
         if done.returncode != 0:
-            raise OSError(errno.ETIMEDOUT if done.returncode == TIMED_OUT else errno.EIO, done.stdout[-200:])
+            raise CommandFailed(self.site.admin, errno.ETIMEDOUT if done.returncode == TIMED_OUT else errno.EIO, done.stdout[-200:])
 
     @staticmethod
     def digests(directory, is_cold=False):

@@ -3,7 +3,7 @@ import errno, re
 
 import blame, excuses, journal
 from machines import META, read_text
-from .base import Expected
+from .base import CommandFailed, Expected
 
 NOT_FOUND = 3   # the tool's exit code
 FILL_S = 60     # the leader logs a cap of the names once, and it lasts as long as the fill
@@ -34,14 +34,14 @@ def restore(workload, client, name, removed):
     if is_evicted or is_gone:
         raise Expected
     if done.returncode != 0:
-        raise OSError(errno.EDQUOT if 'would exceed the quota' in done.stdout else errno.EIO, f'trash restore: {done.stdout}')
+        raise CommandFailed(client, errno.EDQUOT if 'would exceed the quota' in done.stdout else errno.EIO, f'trash restore: {done.stdout}')
 
 
 def entries(site, directory=''):
     """The rows of the trash below that directory, the oldest first."""
     listing = site.ask('trash', 'ls', f'cairn:/{directory}', limit_s=120)
     if listing is None:
-        raise OSError(errno.EIO, 'trash ls has failed')
+        raise CommandFailed(site.admin, errno.EIO, 'trash ls has failed')
     return listing['entries']
 
 
