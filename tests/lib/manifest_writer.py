@@ -7,6 +7,7 @@ directory = f'{mount}/w{tag}'
 os.makedirs(directory, exist_ok=True)
 out = open(manifest, 'a')
 number = 0
+logs = []  # they stay open for a while, because a close would sync them, too
 while True:
     number += 1
     data = rng.randbytes(rng.choice([1, 100, 4096, 5000, 70000, 300000, 2000000]))
@@ -16,9 +17,13 @@ while True:
     at = 0
     while at < len(data):
         at += os.write(fd, data[at:at + 131072])
-    if not is_log:
+    if is_log:
+        logs.append(fd)
+    else:
         os.fsync(fd)
-    os.close(fd)
+        os.close(fd)
+    if len(logs) > 20:
+        os.close(logs.pop(0))
     out.write(f'{name[len(mount):]} {len(data)} {hashlib.sha256(data).hexdigest()}\n')
     out.flush()
     os.fsync(out.fileno())

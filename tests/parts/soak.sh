@@ -59,10 +59,10 @@ t0173-cow-power-cut          STRIDE=1 FS=ext4
 t0180-full-disks             FS=ext4
 t0175-tree                   FILES=20000 LEVELS=1000 HOLES=1
 t0176-one-moment             SNAPSHOTS=200 CHUNK_KIB=8192
-t0187-programs-power-cut     ROUNDS=25
-t0187-programs-power-cut     ROUNDS=25 FS=xfs
-t0199-databases              ROUNDS=20
-t0199-databases              ROUNDS=20 FS=xfs
+t0187-programs-power-cut     ROUNDS=13 OUTAGES=20
+t0187-programs-power-cut     ROUNDS=13 OUTAGES=20 FS=xfs
+t0199-databases              ROUNDS=20 OUTAGES=20
+t0199-databases              ROUNDS=20 OUTAGES=20 FS=xfs
 t0200-hard-disk              CHUNKS=10000000 TIMED=1 FILES=8000
 t0205-hard-mount             OUTAGE=300
 tests/sim/sim-raft           SEEDS=100000

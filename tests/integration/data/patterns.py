@@ -1,7 +1,8 @@
 """Ways to write a file without an fsync of it, and what a power cut may leave (docs/reference/semantics.md, "Compared with ext4").
 
 usage: patterns.py setup|write|judge DIRECTORY
-`write` ends with the fsync of another file, which makes ext4 commit its journal. With LOCAL=1, `judge` expects ext4's results.
+`write` ends with the fsync of another file, which makes ext4 commit its journal, and Cairn its write-behind queue. So Cairn must keep
+all that was closed. With LOCAL=1, `judge` expects ext4's results.
 """
 import mmap
 import os
@@ -34,38 +35,38 @@ def large(path):
         file.write(LARGE)
 
 
-# A command, in which $f has the old contents and `new` the new ones; what ext4 may leave; what Cairn may leave.
-EITHER, LOSSY = 'old new', 'old new short'
+# A command, in which $f has the old contents and `new` the new ones; what ext4 may leave. The first is the whole result.
+EITHER, LOSSY = 'new old', 'new old short'
 PATTERNS = {
-    'sync-of-the-mount': ('rm $f; cat new > $f; sync -f .; sync .', 'new', 'new'),
-    'redirect': ('cat new > $f', EITHER, 'new'),
-    'builtin': ('echo "$(< new)" > $f', EITHER, 'new'),
-    'two-children': ('{ head -c 5000 new; tail -c +5001 new; } > $f', EITHER, 'new'),
-    'cp-p': ('cp -p new $f', EITHER, 'new'),
-    'ftruncate': (lambda path: truncated(path, False), EITHER, 'new'),
-    'truncate-by-name': (lambda path: truncated(path, True), EITHER, 'new'),
-    'mapped': (mapped, EITHER, 'new'),
-    'large': (large, EITHER, 'new'),
-    'twice': ('echo x > $f; cat new > $f', EITHER, 'new'),
-    'empty-then-append': (': > $f; cat new >> $f', LOSSY, 'new'),
-    'reserved': ('{ fallocate -l $(stat -c %s new) $f; cat new; } > $f', EITHER + ' zeros', 'new'),
-    'o-dsync': ('dd if=new of=$f conv=notrunc oflag=dsync bs=1M', 'new', 'new'),
-    'fsync-without-directory': ('rm $f; cat new > $f; sync $f', 'new', 'new'),
-    'remove-and-create': ('rm $f; cat new > $f', LOSSY, LOSSY),
-    'backup-and-create': ('mv $f $f.bak; cat new > $f', LOSSY, LOSSY),
-    'rename-to-a-free-name': ('rm $f; cat new > $f.tmp; mv $f.tmp $f', LOSSY, LOSSY),
-    'rename-over': ('cat new > $f.tmp; mv $f.tmp $f', EITHER, EITHER),
-    'overwrite': ('dd if=new of=$f conv=notrunc', EITHER + ' mixed', EITHER + ' mixed'),
-    'direct-overwrite': ('dd if=new of=$f conv=notrunc oflag=direct bs=4k', 'new', EITHER + ' mixed'),
-    'append': ('cat new >> $f', 'old appended', 'old appended'),
-    'shrink-and-grow': ('truncate -s 5 $f; truncate -s 5000 $f', 'old cut', 'old cut'),
+    'sync-of-the-mount': ('rm $f; cat new > $f; sync -f .; sync .', 'new'),
+    'redirect': ('cat new > $f', EITHER),
+    'builtin': ('echo "$(< new)" > $f', EITHER),
+    'two-children': ('{ head -c 5000 new; tail -c +5001 new; } > $f', EITHER),
+    'cp-p': ('cp -p new $f', EITHER),
+    'ftruncate': (lambda path: truncated(path, False), EITHER),
+    'truncate-by-name': (lambda path: truncated(path, True), EITHER),
+    'mapped': (mapped, EITHER),
+    'large': (large, EITHER),
+    'twice': ('echo x > $f; cat new > $f', EITHER),
+    'empty-then-append': (': > $f; cat new >> $f', LOSSY),
+    'reserved': ('{ fallocate -l $(stat -c %s new) $f; cat new; } > $f', EITHER + ' zeros'),
+    'o-dsync': ('dd if=new of=$f conv=notrunc oflag=dsync bs=1M', 'new'),
+    'fsync-without-directory': ('rm $f; cat new > $f; sync $f', 'new'),
+    'remove-and-create': ('rm $f; cat new > $f', LOSSY),
+    'backup-and-create': ('mv $f $f.bak; cat new > $f', LOSSY),
+    'rename-to-a-free-name': ('rm $f; cat new > $f.tmp; mv $f.tmp $f', LOSSY),
+    'rename-over': ('cat new > $f.tmp; mv $f.tmp $f', EITHER),
+    'overwrite': ('dd if=new of=$f conv=notrunc', EITHER + ' mixed'),
+    'direct-overwrite': ('dd if=new of=$f conv=notrunc oflag=direct bs=4k', 'new'),
+    'append': ('cat new >> $f', 'extended old appended'),
+    'shrink-and-grow': ('truncate -s 5 $f; truncate -s 5000 $f', 'cut old'),
 }
 
 
 def result_of(data):
     results = {'old': data == OLD, 'new': data in (NEW, LARGE), 'short': LARGE.startswith(data), 'cut': data == OLD[:5] + bytes(4995),
-               'appended': data.startswith(OLD) and NEW.startswith(data[len(OLD):]), 'zeros': not any(data),
-               'mixed': all(data[at:at + 4096] in (OLD[at:at + 4096], NEW[at:at + 4096]) for at in range(0, len(data), 4096))}
+               'extended': data == OLD + NEW, 'appended': data.startswith(OLD) and NEW.startswith(data[len(OLD):]),
+               'zeros': not any(data), 'mixed': all(data[at:at + 4096] in (OLD[at:at + 4096], NEW[at:at + 4096]) for at in range(0, len(data), 4096))}
     return next((name for name, holds in results.items() if holds), 'other bytes')
 
 
@@ -78,9 +79,9 @@ def put(path, data):
 def is_right(name):
     with open(name, 'rb') as file:
         result = result_of(file.read())
-    allowed = PATTERNS[name][1 if os.environ.get('LOCAL') else 2]
-    print(f'{name}: {result} (allowed: {allowed})')
-    return result in allowed.split()
+    allowed = PATTERNS[name][1].split()[:None if os.environ.get('LOCAL') else 1]
+    print(f'{name}: {result} (allowed: {" ".join(allowed)})')
+    return result in allowed
 
 
 os.chdir(top)
@@ -88,7 +89,7 @@ if action == 'setup':
     for each in ('new', *PATTERNS):
         put(each, NEW if each == 'new' else OLD)
 elif action == 'write':
-    for each, (how, _, _) in PATTERNS.items():
+    for each, (how, _) in PATTERNS.items():
         if callable(how):
             how(each)
         else:

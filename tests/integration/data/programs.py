@@ -1,8 +1,9 @@
-"""Real programs that work until the power fails, and what they must find afterwards.
+"""Real programs that work through power cuts, and what they must find afterwards.
 
 usage: programs.py setup|run|judge DIRECTORY NOTES
 NOTES is on another disk. It has what each program has begun, and what was called durable. `run` ends when NOTES/stop exists, and
-each program has succeeded once more. `judge` also syncs what it has found: that must outlast the next cut.
+each program has succeeded once more. It fails if any call has failed. If NOTES/stop exists, the programs' host has kept its power, so
+`judge` expects all that they have written. It also syncs what it has found: that must outlast the next cut.
 """
 import contextlib
 import glob
@@ -11,13 +12,14 @@ import multiprocessing
 import os
 import random
 import shutil
-import signal
 import sqlite3
 import subprocess
 import sys
+import tarfile
 import time
 
 action, top, notes = sys.argv[1:]
+IS_LOCAL = bool(os.environ.get('LOCAL'))
 os.environ.update(GIT_CONFIG_GLOBAL='/dev/null', GIT_CONFIG_NOSYSTEM='1', EMAIL='t@example.org', GIT_AUTHOR_NAME='t', GIT_COMMITTER_NAME='t')
 
 
@@ -31,6 +33,10 @@ def shell(command):
 def read(path):
     with open(path, 'rb') as file:
         return file.read()
+
+
+def is_stopped():
+    return os.path.exists(f'{notes}/stop')
 
 
 class Program:
@@ -50,25 +56,12 @@ class Program:
 
     def run(self):
         for n in itertools.count(self.noted('begun')[-1] + 1):
-            is_last = os.path.exists(f'{notes}/stop')
+            is_last = is_stopped()
             self.note('begun', n)
-            try:
-                self.note('durable' if self.step(n) else 'done', n)
-            except (OSError, sqlite3.Error) as error:
-                self.note('failed', n)
-                print(f'{self.name}: {error}'.strip(), flush=True)
-                is_last = is_last and self.may_break
+            self.note('durable' if self.step(n) else 'done', n)
             if is_last:
                 return
             time.sleep(random.uniform(0, 2 * self.pause_s))
-
-    def supervise(self):
-        """A program that has mapped a lost end gets SIGBUS. It is started again, as by systemd."""
-        while (pid := os.fork()) != 0:
-            if (code := os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])) != -signal.SIGBUS:
-                sys.exit(code)
-            print(f'{self.name}: SIGBUS', flush=True)
-        self.run()
 
     def start_over(self, n):
         with open(self.notes, 'w', encoding='ascii') as file:
@@ -88,27 +81,66 @@ class Log(Program):
     def step(self, n):
         is_synced = random.random() < self.how
         shell(f'echo {self.line(n)} >> {self.name}' + f' && sync {self.name}' * is_synced)
-        return is_synced
+        return is_synced or not IS_LOCAL  # Cairn syncs at the close
 
     def judge(self):
         old, text = read(f'{self.notes}.old'), read(self.path)
         assert text.startswith(old), 'lines of earlier rounds have changed'
         lines = {n: f'{self.line(n)}\n'.encode() for n in self.noted('begun')[1:]}
         new = text[len(old):]
-        if os.environ.get('LOCAL') and b'\0' in new:  # ext4 may store the size before the rest of the last block
+        if IS_LOCAL and b'\0' in new:  # ext4 may store the size before the rest of the last block
             print(f'{self.name} has zeros')
             new = new[:new.index(0)]
-        if os.path.exists(f'{notes}/stop'):  # the writer has gone on behind what was cut off
-            shell(f'sync {self.name} || sync {self.name}')  # the first one may report that
-            assert new == b''.join(line for line in lines.values() if line in new.splitlines(True)), 'it has other bytes than whole lines'
-        else:
-            assert b''.join(lines.values()).startswith(new), 'it is no prefix of its lines'
-        failed = self.noted('failed')
-        for n in self.noted('durable'):  # a sync answers for all lines since the last error
-            since = max((f for f in failed if f < n), default=0)
-            assert all(line in new for k, line in lines.items() if since < k <= n), f'the sync of line {n} has succeeded for lost lines'
+        assert b''.join(lines.values()).startswith(new), 'it is no prefix of its lines'
+        last = max(self.noted('begun' if is_stopped() else 'durable'), default=0)
+        assert new.startswith(b''.join(line for n, line in lines.items() if n <= last)), f'lines up to {last} are lost'
         self.setup()
         assert read(self.path) == text + b'after the boot\n', 'an append is lost'
+
+
+class OpenLog(Log):
+    """It is neither synced nor closed, so each cut meets lines that only the mount has."""
+    pause_s = 0.05
+    fd = None
+
+    def run(self):
+        self.fd = os.open(self.path, os.O_WRONLY | os.O_APPEND)
+        super().run()
+        os.close(self.fd)
+
+    def step(self, n):
+        os.write(self.fd, f'{self.line(n)}\n'.encode())
+
+
+class Delivery(Program):
+    """Each step brings new files from another disk, and never syncs them. `how` is the command, which gets them as an archive, too."""
+    pause_s = 0.4
+
+    @staticmethod
+    def files(n):
+        return {str(k): random.Random(f'{n} {k}').randbytes(size) for k, size in enumerate((1, 700, 5000, 9000, 70000, 300000))}
+
+    def setup(self):
+        shell(f'rm -rf {self.name} && mkdir {self.name} && sync .')
+
+    def step(self, n):
+        source = f'{self.notes}.source'
+        os.makedirs(source, exist_ok=True)
+        with tarfile.open(f'{source}.tar', 'w') as archive:
+            for name, data in self.files(n).items():
+                with open(f'{source}/{name}', 'wb') as file:
+                    file.write(data)
+                archive.add(file.name, name)
+        shell(f'source={source} && mkdir {self.name}/{n} && cd {self.name}/{n} && {self.how}')
+
+    def judge(self):
+        found = {n: {os.path.basename(path): read(path) for path in glob.glob(f'{self.path}/{n}/*')} for n in self.noted('begun')[1:]}
+        self.setup()
+        wrong = [f'{n}/{name}' for n in found for name, data in found[n].items() if not self.files(n)[name].startswith(data)]
+        assert not wrong, f'{wrong} have other bytes'
+        short = [f'{n}/{name}' for n in found for name, data in found[n].items() if data != self.files(n)[name]]
+        assert len(short) <= 1 or IS_LOCAL, f'{short} are short, although each was closed before the next was created'
+        assert not is_stopped() or all(files == self.files(n) for n, files in found.items()), 'files are missing or short'
 
 
 class Edited(Program):
@@ -127,6 +159,7 @@ class Edited(Program):
     def judge(self):
         text, begun = read(self.path), self.noted('begun')
         assert text in map(self.text, begun), f'its {len(text)} bytes are neither an old nor the new text'
+        assert not is_stopped() or text == self.text(begun[-1]), 'the last edit is lost'
         self.step(begun[-1])
         shell(f'sync {self.name} .')
 
@@ -150,14 +183,14 @@ class Repository(Program):
 
     def judge(self):
         shell(f'git -C {self.name} fsck --full')
-        lost = set(self.noted('durable')) - set(map(int, shell(f'git -C {self.name} log --format=%s').split()))
+        lost = set(self.noted('durable', 'done' if is_stopped() else '')) - set(map(int, shell(f'git -C {self.name} log --format=%s').split()))
         assert not lost, f'commits {lost} are lost'
         self.step(self.noted('begun')[-1])
 
 
 class DefaultRepository(Repository):
-    """Git with its defaults syncs no loose object. Its breaks are only counted."""
-    may_break = True
+    """Git with its defaults syncs no loose object. On a local disk its breaks are only counted."""
+    may_break = IS_LOCAL
 
 
 class Database(Program):
@@ -175,13 +208,8 @@ class Database(Program):
             db.executescript('CREATE TABLE rows (n PRIMARY KEY, data); CREATE TABLE total AS SELECT 0 AS count')
 
     def step(self, n):
-        db, self.connection = self.connection or self.connect(), None
-        try:
-            db.executescript(f'BEGIN; INSERT INTO rows VALUES ({n}, randomblob({n * 7919 % 9000})); UPDATE total SET count = count + 1; COMMIT')
-        except sqlite3.Error:
-            db.close()
-            raise
-        self.connection = db
+        db = self.connection = self.connection or self.connect()
+        db.executescript(f'BEGIN; INSERT INTO rows VALUES ({n}, randomblob({n * 7919 % 9000})); UPDATE total SET count = count + 1; COMMIT')
         return True
 
     def judge(self):
@@ -205,19 +233,20 @@ def judge(program):
         if isinstance(program, (Edited, Repository)):
             program.setup()
             program.start_over(0)
-    if isinstance(program, (Log, Edited)):
-        program.start_over(program.noted('begun')[-1] if is_right or isinstance(program, Log) else 0)
+    if isinstance(program, (Log, Edited, Delivery, DefaultRepository)):
+        program.start_over(program.noted('begun')[-1])
     return is_right or program.may_break
 
 
-programs = [Log('log-never', 0), Log('log-seldom', 0.05), Log('log-often', 0.4), Edited('sed'), Repository('git-fsync', 'all'),
-            DefaultRepository('git-default'), Database('sqlite-delete', 'DELETE'), Database('sqlite-wal', 'WAL')]
+programs = [OpenLog('log-open'), Log('log-never', 0), Log('log-often', 0.4), Edited('sed'), Delivery('mv', 'mv $source/* .'),
+            Delivery('tar', 'tar xf $source.tar'), Repository('git-fsync', 'all'), DefaultRepository('git-default'),
+            Database('sqlite-delete', 'DELETE'), Database('sqlite-wal', 'WAL')]
 if action == 'setup':
     for each in programs:
         each.setup()
         each.start_over(0)
 elif action == 'run':
-    processes = [multiprocessing.Process(target=each.supervise) for each in programs]
+    processes = [multiprocessing.Process(target=each.run) for each in programs]
     for each in processes:
         each.start()
     sys.exit(any([each.join() or each.exitcode for each in processes]))

@@ -1,7 +1,7 @@
 #!/bin/bash
 # P1: all chunkservers lose power, or their disks fail to flush, after a write was acknowledged and before
-# anything was synced, while the mount lives on. A sync that comes later must not say that the write is
-# there when it may not be.
+# anything was synced, while the mount lives on. The mount sends the write again, so a sync that comes
+# later succeeds, and the write is there.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0026-late-sync
 export ASAN_OPTIONS=${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0 # leaks cannot be looked for under strace
@@ -24,29 +24,28 @@ fd = os.open(f'{mount}/file', os.O_CREAT | os.O_RDWR)
 os.pwrite(fd, b'old' * 20000, 0); os.fsync(fd)
 os.pwrite(fd, b'new' * 20000, 0)
 step('written'); wait('back')
-for attempt in 'first', 'second':
-    try: os.fsync(fd); print(attempt, 'ok', flush=True)
-    except OSError as e: print(attempt, e.errno, flush=True)
-os.pwrite(fd, b'end' * 20000, 0); os.fsync(fd); print('end', 'ok', flush=True)
+os.fsync(fd); print('synced', flush=True)
 P
-# The content that is found on the disks after CUT, between a write and its sync, and what the syncs say.
+stored() { "$cairn" cat --cluster "$D" cairn:/file; }
+have_new() { [ "$(grep -rl newnewnew "$directory"/c?/2-* | wc -l)" = 2 ]; }
+# CUT comes between a write and its sync. Sets `content` to what the disks have before the mount learns of it.
 late_sync() { # CUT
     rm -f "$work/written" "$work/back"
     python3 "$work/writer.py" "$M" "$work" > "$work/said" 2>&1 &
     writer=$!
     wait_for 20 test -e "$work/written"
-    sleep 1.6 # it has left the mount, and is in the page caches
+    check "the write is in the page caches ($1)" wait_for 20 have_new
+    kill -STOP "$(cat "$D/mount/pid")"
     "$1"
     "$cairn" dev start --dir "$D" c1 c2 > /dev/null
     check "the servers are back ($1)" wait_for 30 all_copies
-    content=$("$cairn" cat --cluster "$D" cairn:/file | head -c 3)
+    content=$(stored | head -c 3)
+    kill -CONT "$(cat "$D/mount/pid")"
     touch "$work/back"
-    check "the writer ends ($1)" wait_for 60 grep -q '^end' "$work/said"
+    check "the sync succeeds ($1)" wait_for 60 grep -x synced "$work/said"
     kill $writer 2> /dev/null
     echo "# $1: on the disks $content; the writer: $(tr '\n' ' ' < "$work/said")"
-    check "the first sync says so ($1)" grep -q '^first 5$' "$work/said"
-    check "once ($1)" grep -q '^second ok$' "$work/said"
-    check "what is written then is right ($1)" test "$("$cairn" cat --cluster "$D" cairn:/file | head -c 3)" = end
+    check "and the write is there ($1)" cmp <(stored) <(printf 'new%.0s' {1..20000})
 }
 
 power_cut() {

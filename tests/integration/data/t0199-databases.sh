@@ -1,16 +1,17 @@
 #!/bin/bash
 # P1, D59: MariaDB (Aria and InnoDB), PostgreSQL with checksums and SQLite keep each committed update through a restart of each
 # chunkserver, followed by the death of the other. Aria's pages end with their own CRC-32.
-# Then all machines lose power under load, and each replica by itself must have each acknowledged commit (P11).
+# Then the servers lose power under load, and the databases go on without an error or a restart.
+# At last all machines lose power, and each replica by itself must have each acknowledged commit (P11).
 # A replica is judged on copies of its disk and of the metaserver's, as the cut has left them, with a new mount. So its peer can neither
 # answer for it nor repair it, and the verdict on one changes nothing for the other. The next round runs on the originals, with both.
-# ROUNDS= of power cuts, SEED= of their moments, FS=xfs for the chunkservers' disks.
+# OUTAGES= of the servers, ROUNDS= of all machines, SEED= of their moments, FS=xfs for the chunkservers' disks.
 . "$(dirname "$0")/../../lib/integration.sh"
 . "$lib/disks.sh"
 begin t0199-databases
 RANDOM=${SEED:=$RANDOM}
 echo "# SEED=$SEED"
-ROUNDS=${ROUNDS:-2} FS=${FS:-ext4} servers=(m1 c1 c2)
+OUTAGES=${OUTAGES:-2} ROUNDS=${ROUNDS:-2} FS=${FS:-ext4} servers=(m1 c1 c2)
 bin=$(ls -d /usr/lib/postgresql/*/bin 2> /dev/null | tail -1)
 [ -n "$bin" ] && command -v mariadbd sqlite3 > /dev/null || { skip "the databases" "needs MariaDB, PostgreSQL and sqlite3"; exit 0; }
 trap 'code=$?; crash_host; cluster_down; umount -l "${disks[@]}" 2> /dev/null; (exit $code); finish' EXIT
@@ -98,16 +99,28 @@ P
 
 # A transaction adds a row to `commits`, and adds 100 to a row of `t`. Its number is printed when it has been acknowledged.
 transactions() { # ROUND
-    awk -v first=$(($1 * 1000000)) -v rows=$ROWS 'BEGIN { for (n = first; n < first + 1000000; n++) {
+    awk -v first=$(($1 * 1000000)) -v rows=$ROWS -v stop="$work/stop.$1" 'BEGIN { for (n = first; n < first + 1000000 && (getline < stop) < 0; n++) {
         printf "BEGIN; INSERT INTO commits VALUES (%d, \047%01000d\047); ", n, n
         printf "UPDATE t SET round = round + 100 WHERE id = %d; COMMIT;\nSELECT %d;\n", n * 997 % rows + 1, n } }'
 }
-start_clients() { # ROUND
-    for engine in "${crash_safe[@]}"; do transactions "$1" | $engine > "$work/$engine.acknowledged.$1" 2> "$work/$engine.errors" & done
-    yes "CHECKPOINT; SELECT pg_sleep(0.5);" | postgres &> /dev/null &
+start_clients() { # ROUND: they end when $work/stop.ROUND exists
+    clients=()
+    for engine in "${crash_safe[@]}"; do
+        : > "$work/$engine.acknowledged.$1"
+        transactions "$1" | $engine >> "$work/$engine.acknowledged.$1" 2> "$work/$engine.errors" &
+        clients+=($!)
+    done
+    until [ -e "$work/stop.$1" ]; do echo "CHECKPOINT;" && sleep 0.5 || break; done | postgres &> "$work/checkpoints.errors" &
+    clients+=($!)
 }
-are_committing() { # ROUND
-    for engine in "${crash_safe[@]}"; do [ "$(wc -l < "$work/$engine.acknowledged.$1")" -ge 10 ] || return; done
+stop_clients() { touch "$work/stop.$1" && for client in "${clients[@]}"; do wait "$client" || return; done; } # ROUND
+commits() { wc -l < "$work/$1.acknowledged.$2"; } # ENGINE ROUND
+keep_committing() { # ROUND: each makes ten more commits
+    local goal
+    for engine in "${crash_safe[@]}"; do
+        goal=$(($(commits "$engine" "$1") + 10))
+        wait_for 120 eval "[ \$(commits $engine $1) -ge $goal ]" || { tail "$work"/*.errors; return 1; }
+    done
 }
 has_no_errors() { ! grep . "$work"/*.errors; }
 has_all_commits() { # ENGINE
@@ -176,13 +189,28 @@ for dead in c1 c2; do
     check "$dead returns after its death" start_server $dead
 done
 
-must "a replica waits only briefly for its peer" "$cairn" config set return_wait 1s --cluster "$D"
 must "the databases start" databases_up
+start_clients 0
+must "all databases commit" keep_committing 0
+for outage in $(seq "$OUTAGES"); do
+    sleep "0.$((RANDOM % 1000))"
+    # shellcheck disable=SC2046 # a word for each process
+    power_off $(server_pids)
+    must "outage $outage: the disks mount again" mount_disks
+    cluster_up
+    must "outage $outage: all databases go on" keep_committing 0
+done
+must "no client has met an error in $OUTAGES outages" eval 'stop_clients 0 && has_no_errors || ! tail "$work"/*.errors'
+check "nor has a database" eval '! grep -E "PANIC|ERROR|terminated by signal|Input/output" "$work"/{postgres,maria}.log'
+must "they stop, and the mount forgets its caches" eval 'databases_down && remount'
+judge "after the outages"
+
+must "a replica waits only briefly for its peer" "$cairn" config set return_wait 1s --cluster "$D"
 for round in $(seq "$ROUNDS"); do
     # Only a replica that is in sync has to have the commits.
     must "cut $round: both replicas are in sync" wait_for 120 all_copies
     start_clients "$round"
-    must "cut $round: all databases commit" wait_for 120 are_committing "$round"
+    must "cut $round: all databases commit" keep_committing "$round"
     sleep "$((RANDOM % 2)).$((RANDOM % 1000))"
     must "cut $round: no client has met an error" has_no_errors
     # shellcheck disable=SC2046 # a word for each process
@@ -198,7 +226,7 @@ for round in $(seq "$ROUNDS"); do
         cat "$work/$alone.alone/verdict"
     done
 done
-for engine in "${crash_safe[@]}"; do echo "# $engine: $(cat "$work/$engine".acknowledged.* | wc -l) commits, $ROUNDS power cuts on $FS"; done
+for engine in "${crash_safe[@]}"; do echo "# $engine: $(cat "$work/$engine".acknowledged.* | wc -l) commits, $((OUTAGES + ROUNDS)) power cuts on $FS"; done
 check "the databases stop" databases_down
 check "all pages of PostgreSQL have their checksums" "$bin/pg_checksums" -D "$M/postgres"
 check "no file is damaged" "$cairn" damage ls --cluster "$D"

@@ -33,6 +33,9 @@ def check():
     assert len(synced) > 20 and b"\0" not in log
     for name in synced:
         assert get(name) == text(name) and name.encode() in log.split(), name
+        series, number = name.split(".")
+        before = f"unsynced-{series}.{int(number) - 1}"  # an fsync waits for all files that were closed before
+        assert number == "0" or get(before) == text(before), before
     for name in os.listdir():
         assert not name.startswith("unsynced") or text(name).startswith(get(name)), name
     assert settings == text(settings[:50].decode().strip())

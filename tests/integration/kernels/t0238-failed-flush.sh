@@ -1,18 +1,22 @@
 #!/bin/bash
-# D64: an XFS disk fails one flush of its cache, during the fsync of an overwrite. The fsync must fail.
+# D64: an XFS disk fails one flush of its cache, during the fsync of an overwrite. The fsync must not succeed before the chunkserver
+# has started again, and the mount has sent the write once more.
 . "$(dirname "$0")/../../lib/integration.sh"
 . "$lib/in_vm.sh"
 
-overwrite() { echo new | dd of="$M/file" conv=notrunc,fdatasync status=none; }
+overwrite() { echo "$1" | dd of="$M/file" conv=notrunc,fdatasync status=none; }
 flushes() {
     D=/var/tmp/cluster M=/var/tmp/mnt
     check "a cluster" eval 'cairn dev up --dir $D --meta 1 --chunk 1 --replicas 1 && cairn dev down --dir $D'
     check "with its chunks on that disk" eval 'modprobe xfs && mount /dev/vdb /mnt && cp -a $D/c1/data/. /mnt && mount --bind /mnt $D/c1/data'
     check "starts" cairn dev up --dir $D --mount $M
-    check "control: overwrites are synced" eval 'head -c 64K /dev/zero > $M/file && sync $M/file && overwrite && overwrite'
+    check "control: overwrites are synced" eval 'head -c 64K /dev/zero > $M/file && sync $M/file && overwrite one && overwrite two'
     blkdiscard --force --zeroout --offset 2G --length 64K /dev/vdb 2> /dev/null # behind the file system
-    check "the next one fails" eval '! overwrite'
-    check "and so does the disk" grep target.failed $D/c1/log
+    overwrite new & writer=$!
+    check "the disk fails at the next one" wait_for 60 grep target.failed $D/c1/log
+    check "its fsync waits" eval 'sleep 3 && kill -0 $writer'
+    check "the chunkserver starts again" wait_for 60 eval 'cairn dev start --dir $D c1 && all_copies'
+    check "then the fsync succeeds" eval 'wait $writer && cairn cat --cluster $D cairn:/file | grep -ax new'
 }
 
 vm_begin t0238-failed-flush

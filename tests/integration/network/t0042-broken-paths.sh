@@ -1,6 +1,7 @@
 #!/bin/bash
 # B1, B6 to B11, between hosts: each cut breaks the direct route between two of them, while each reaches all others. No call takes longer
 # than 8 s, none fails, what is read is right, and nobody is taken for dead. Then the route is repaired, and taken again.
+# L20, L90: at last the mount is cut off from all hosts, and loses its session. It keeps its writes (cut_off.py).
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0042-broken-paths
 . "$lib/rig.sh"
@@ -27,3 +28,12 @@ health="c[23] cannot reach c[23]" fault "two chunkservers" "peer.relayed .*addre
 fault "one way only" "server.relayed address=$(address c4):" c4 u1
 check "the direct way is taken again" wait_for 60 told "server.direct address=$(address c4):"
 load_end
+
+other=$work/other
+mkdir "$other"
+check "another host mounts" on c1 "$build/fuse/cairn-mount" "$metas" "$other" -o log="$work/other.log"
+cut_off() { timeout 200 python3 "$here/cut_off.py" "$M" "$other" "$1" ip -n "$(net switch)" link set v-u1; }
+check "cut off while the other host reads a file: all files keep their writes" cut_off reads
+check "cut off while the other host changes a file: only that file fails" cut_off changes
+check "each time the session was lost" test "$(grep -c session.lost "$work/u1.log")" = 2
+umount "$other" || umount -l "$other"

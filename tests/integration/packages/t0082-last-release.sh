@@ -22,10 +22,10 @@ stop_load() {
     sed 's/^[^#]/# &/' "$work/load.out"
 }
 seq 2000 > "$work/synced"
-# Each mount appends to a synced log, and the disks do not get that. Only the mount at $M is on a host that loses power.
+# Each mount appends to a synced log. The old one, at $M, does not sync at the close, and its host loses power, too.
 lose_ends() { # NAME TOOL-OF-THAT-MOUNT
     cp "$work/synced" "$M/$1.1" && cp "$work/synced" "$second/$1.2" && sync "$M/$1.1" "$second/$1.2"
-    seq 5000 >> "$M/$1.1" && seq 5000 >> "$second/$1.2" && sync "$M" "$second"
+    seq 5000 >> "$second/$1.2" && seq 5000 >> "$M/$1.1"
     cut_power
     umount -l "$M" 2> /dev/null
     "$new" dev start --dir "$D" "${servers[@]}" && wait_for 60 is_whole && "$2" dev start --dir "$D" mount
@@ -35,6 +35,19 @@ logs_go_on() { # NAME
         cat "$log" > "$work/read" && cmp -n "$(wc -c < "$work/read")" "$work/read" <(seq 2000; seq 5000) &&
             cmp -n "$(wc -c < "$work/synced")" "$work/synced" "$log" && echo more >> "$log" && sync "$log" || return
     done
+}
+# D43: the new mount takes a directory over, in which the old one has appended without a sync. The chunkservers are stopped, so a rename
+# that syncs cannot end. An unmount of the writer would sync the file, so a third mount takes its delegation away, and ends.
+rename_syncs() {
+    local third=$work/third waits
+    mkdir "$third" && "$new" mount "$D" "$third" && echo more >> "$M/resting/2" && : >> "$third/resting/2" && cat "$third/resting/2" &&
+        "$new" umount "$third" && sleep 0.2 && chmod g+w "$second"/resting/{6,7,8,9} || return
+    xargs kill -STOP < <(cat "$D"/c?/pid)
+    mv "$second"/resting/{2,3} &
+    sleep 1
+    kill -0 $!; waits=$?
+    xargs kill -CONT < <(cat "$D"/c?/pid)
+    wait $! && [ $waits = 0 ]
 }
 # A record that ends with its own CRC-32 keeps the CRC of its block. Each file has 64 of them.
 write_records() { # TEXT
@@ -72,7 +85,9 @@ for round in $(seq "${ROUNDS:-1}"); do
 done
 check "forth again, to stay" roll "$new" "${servers[@]}"
 stop_load
+check "a rename over a file syncs what an old mount has written" rename_syncs
 check "the power is cut before the finish" lose_ends before "$old"
+check "the new mount has lost nothing" eval 'sync "$second" && cmp "$M/before.2" <(seq 2000; seq 5000)'
 check "P11: the logs go on" wait_for 30 logs_go_on before
 check "no file is damaged" "$new" damage ls --cluster "$D"
 check "D59: an old source resyncs records to a new server" resyncs_records "$old" "$new"

@@ -52,13 +52,12 @@ says_lost() { ! packaged umount "$job" 2> "$work/said" && grep "are lost" "$work
 check "umount says so, and leaves it mounted" says_lost
 check "the next try unmounts" "$cairn" umount "$job"
 
-# D61: the chunkserver has the data, and only the flush is missing.
+# D61: the root of this mount is an ordinary directory.
 syncs_subdirectory() { # COMMAND...
-    mkdir -p "$M/directory" && "$work/sbin/mount.cairn" "$D:/directory" "$job" -o timeout=1 && cp "$work/results/1" "$job/$((++tries))" &&
-        cmp "$work/results/1" "$M/directory/$tries" && kill -STOP "$chunkserver" || return
+    mkdir -p "$M/directory" && "$work/sbin/mount.cairn" "$D:/directory" "$job" -o timeout=1 && wait_for 30 closes_early sub || return
     ! "$@" "$job" && mountpoint "$job"
     local status=$?
-    kill -CONT "$chunkserver" && wait_for 30 "$@" "$job" && return $status
+    kill -CONT "$chunkserver" && wait_for 30 "$@" "$job" && diff -r "$work/results" "$M/directory/sub.$tries" && return $status
 }
 refuse "a mount for another namespace is not made in this one" 1 "nsenter" "$work/sbin/mount.cairn" "$D" "$job" -N /proc/1/ns/mnt
 check "the helper waits for the disks in the mount of a subdirectory" syncs_subdirectory "$work/sbin/umount.fuse.cairn"

@@ -5,7 +5,8 @@ usage: histories.py CAIRN CLUSTER SEED MOUNT...
 Each worker has a directory of its own. It writes, appends, truncates, renames, links and removes through any mount, reads through any
 other, and knows what must be there. It uses plain calls, O_DIRECT, mappings with msync, sendfile and copy_file_range, and gets
 signals with SA_RESTART all the time. What was not synced when its mount was killed may be gone: then the file has to be a mixture
-of what it was since then. After a pause of a mount that is allowed only when a write or an fsync has failed.
+of what it was since then. A mount that stood still sends its writes again. If they are still missing after its fsync, a write or
+an fsync must have failed.
 Nothing else is lost, torn or old, and no call waits for a minute.
 """
 import collections
@@ -207,20 +208,21 @@ class Worker(threading.Thread):
         for key in [key for key in self.open if key[1] is file]:
             self.close(key)
 
-    def is_told(self, name):
-        """Something is lost. A mount that was killed can say nothing. One that stood still must, at the next fsync."""
-        file = self.files[name]
-        for mount, lives in file.by:
-            while lives != mount.lives and not file.was_told and lives >= mount.born:
-                self.since, now = time.monotonic(), mount.lives
-                if not mount.is_up:
-                    time.sleep(0.01)
-                    continue
+    def await_resends(self, name):
+        """Each mount that stood still syncs the file. It has then sent its writes again, or reported their loss."""
+        for mount, lives in self.files[name].by:
+            while lives != mount.lives and lives >= mount.born:
+                self.await_mount(mount)
+                now = mount.lives
                 with contextlib.suppress(OSError):
                     self.sync(mount, name)
                 if mount.lives == now:
                     break
-        return file.was_told or any(lives < mount.born for mount, lives in file.by)
+
+    def await_mount(self, mount):
+        while not mount.is_up:
+            self.since = time.monotonic()
+            time.sleep(0.01)
 
     def evidence(self, name, got, reader):
         """A second read tells whether the reader's page cache, its mount or the cluster is wrong."""
@@ -231,12 +233,17 @@ class Worker(threading.Thread):
 
     def expect(self, name, got, reader):
         file = self.files[name]
+        if got != file.data and file.is_doubtful() and file.is_mixture(got):
+            self.await_resends(name)
+            self.await_mount(reader)
+            got = self.whole(reader, name)
         if got != file.data:
             if not file.is_doubtful() or not file.is_mixture(got):
                 raise AssertionError(self.evidence(name, got, reader))
-            if not self.is_told(name):
+            was_killed = any(lives < mount.born for mount, lives in file.by)
+            if not file.was_told and not was_killed:
                 raise AssertionError(f"{len(got)} bytes, wanted {len(file.data)}: something is lost, and no call has said so")
-            self.losses["killed" if any(lives < mount.born for mount, lives in file.by) else "told"] += 1
+            self.losses["killed" if was_killed else "told"] += 1
             file.data = got
             file.settled()
         elif file.is_doubtful() or any(mount is not reader for mount, _ in file.by):

@@ -1,8 +1,9 @@
 """A mount stands still and loses its session. Who had a lock there changes nothing any more; all others go on.
 
-usage: lost_locks.py MOUNT OTHER PID CASE     PID is the process of MOUNT, and $LEADER that of the metaserver
+usage: lost_locks.py MOUNT OTHER PID CASE     PID is the process of MOUNT, $LEADER and $CHUNKSERVER those of the servers
        sqlite      a transaction is stopped before each of its system calls in turn, and the other mount works meanwhile
        holders     each way to hold a lock, and each kind of change
+       writers     the mount drops the unsynced writes of the holders, and sends those of all others again
 """
 import contextlib
 import ctypes
@@ -461,7 +462,7 @@ def holders(here, there, pid):
     programs = [Program(changes, f"{here}/{name}", change, locks) for name, change, locks in names]
     for program in programs + [program for _, program, _ in ways]:
         expect("a program's start", program.value(), "ready")
-    for name, _, _ in names:  # else the writes would be buffered, and lost with the session
+    for name, _, _ in names:  # else the writes would be buffered, and would not wait
         contents(f"{there}/{name}")
     with open(f"{there}/journal", "wb") as file:
         file.write(bytes(8192))
@@ -488,8 +489,47 @@ def holders(here, there, pid):
         program.end()
 
 
+# ---- whose writes are sent again ----
+
+def appends(top, name, lock):
+    """To two files. It has a lock on the first one, unless `lock` is None."""
+    fds = [opened(f"{top}/{name}.{number}", os.O_WRONLY | os.O_APPEND) for number in (1, 2)]
+    for fd in fds:
+        os.write(fd, b"old")
+        os.fsync(fd)
+    if lock:
+        lock(fds[0], fcntl.LOCK_EX)
+    yield "ready"
+    yield [said(os.write, fd, b"new") for fd in fds]
+    yield [said(os.fsync, fd) for fd in fds]
+
+
+def writers(here, there, pid):
+    locks = {"flock": fcntl.flock, "unrelated": None, "fcntl": fcntl.lockf}
+    for name in locks:
+        for number in 1, 2:
+            os.close(opened(f"{there}/{name}.{number}"))
+    programs = {name: Program(appends, here, name, lock) for name, lock in locks.items()}
+    for name, program in programs.items():
+        expect(f"{name}: its start", program.value(), "ready")
+    with contextlib.ExitStack() as stack:
+        with standing_still(int(os.environ["CHUNKSERVER"])):  # so that the mount syncs nothing
+            for name, program in programs.items():
+                expect(f"{name}: its writes", program.step(), ["ok"] * 2)
+            stack.enter_context(standing_still(pid))
+        with open(f"{there}/flock.1", "rb") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+    for name, program in programs.items():
+        expect(f"{name}: its syncs", program.step(), ["EIO" if locks[name] else "ok"] * 2)
+    for name, program in programs.items():
+        program.end()
+        for path in (f"{top}/{name}.{number}" for top in (there, here) for number in (1, 2)):
+            with open(path, "rb") as file:
+                expect(path, file.read(), b"old" if locks[name] else b"oldnew")
+
+
 if __name__ == "__main__":
     case = sys.argv[4]
     os.mkdir(f"{sys.argv[2]}/{case}")
-    {"sqlite": sqlite, "holders": holders}[case](f"{sys.argv[1]}/{case}", f"{sys.argv[2]}/{case}", int(sys.argv[3]))
+    {"sqlite": sqlite, "holders": holders, "writers": writers}[case](f"{sys.argv[1]}/{case}", f"{sys.argv[2]}/{case}", int(sys.argv[3]))
     sys.exit("\n".join(faults) or 0)

@@ -31,7 +31,7 @@ left() {
     wait $unpack
     umount -l "$M" 2> /dev/null
     cluster_up
-    check "a prefix is left ($kind)" python3 "$here/write_behind.py" prefix "$work/tree.tar" "$M/part" "$work/synced" "$kind"
+    check "a prefix is left ($kind)" python3 "$here/write_behind.py" prefix "$work/tree.tar" "$M/part" "$work/synced"
     sed 's/^/# /' "$work/step.out"
     check "it can be removed" rm -r "$M/part"
 }

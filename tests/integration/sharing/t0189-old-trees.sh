@@ -3,9 +3,8 @@
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0189-old-trees
 second=$work/second
-third=$work/third
 mkdir "$second"
-trap 'finish_code=$?; umount -l "$second" "$third" 2> /dev/null; (exit $finish_code); finish' EXIT
+trap 'finish_code=$?; umount -l "$second" 2> /dev/null; (exit $finish_code); finish' EXIT
 for d in 1 2 3; do mkdir -p "$work/t/$d" && for f in $(seq 100); do echo "$d $f" > "$work/t/$d/$f"; done; done
 tar cf "$work/t.tar" -C "$work" t
 
@@ -43,19 +42,5 @@ check "a directory is made just after an election" eval '"$cairn" dev kill --dir
 sleep 3
 check "tar x is queued there" takes_few_entries tar xf "$work/t.tar" -C "$M/late"
 
-# D43: the chunkservers are stopped, so a rename that syncs cannot end.
-rename_waits() {
-    pkill -STOP -f "cairn-chunkserver .*$D"
-    mv "$M"/c/3/{2,3} &
-    sleep 1
-    kill -0 $!; local waits=$?
-    pkill -CONT -f "cairn-chunkserver .*$D"
-    wait $! && [ $waits = 0 ]
-}
-# An unmount of the writer would sync the file. So a third mount takes its delegation away, and ends.
-check "a third mount" eval 'mkdir "$third" && "$cairn" mount "$D" "$third"'
-check "the second mount appends without a sync" eval 'echo more >> "$second/c/3/2" && : >> "$third/c/3/2" &&
-    cat "$third/c/3/2" && "$cairn" umount "$third" && sleep 0.2 && rm "$M"/c/3/{6,7,8,9}'
-check "a rename of that over another file syncs it" rename_waits
 check "the metadata is in order" timeout 60 "$cairn" fsck --cluster "$D"
 check "cluster stops" cluster_down

@@ -81,12 +81,11 @@ def unpack(archive, root, synced, kind):
                 print(i + 1, file=out, flush=True)
 
 
-def prefix(archive, root, synced, kind):
-    """What is there is the beginning, and reaches to the last fsync. Contents are whole; without power only those that were
-    synced must be there, and others may be cut (P11). Where changes wait, that is so of names and attributes only."""
+def prefix(archive, root, synced):
+    """What is there is the beginning, and reaches to the last fsync. Each file but the last has its contents, also after a
+    power cut (P11)."""
     with open(synced, encoding="ascii") as f:
         marks = [int(line) for line in f]
-    lost = 0
     with tarfile.open(archive) as tar:
         members = tar.getmembers()
         there = [os.path.lexists(os.path.join(root, m.name)) for m in members]
@@ -101,12 +100,9 @@ def prefix(archive, root, synced, kind):
             s = os.stat(path)
             have = s.st_mode & 0o777, s.st_uid, int(s.st_mtime)
             assert have == (m.mode & 0o777, m.uid, int(m.mtime)), (path, have)
-            may_be_cut = kind == "waits" or (kind == "power" and i not in marks)
-            assert s.st_size == m.size or (may_be_cut and s.st_size < m.size), (path, s.st_size)
             with open(path, "rb") as f:
-                assert f.read() == tar.extractfile(m).read(s.st_size), path
-            lost += s.st_size < m.size
-    print(f"{count} of {len(members)} are there, {len(marks)} were synced, {lost} were cut")
+                assert f.read() == tar.extractfile(m).read(), (path, s.st_size)
+    print(f"{count} of {len(members)} are there, {len(marks)} were synced")
 
 
 {"make": make, "same": same, "turns": turns, "unpack": unpack, "prefix": prefix}[sys.argv[1]](*sys.argv[2:])

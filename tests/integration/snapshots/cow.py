@@ -168,10 +168,9 @@ def stopped(*names):
 
 def kill_cloner():
     """It dies while its clone waits for the fsync of the source."""
-    with opened(f'{FIRST}/unsynced') as source:
-        write(source, os.urandom(2 * MIB))
-    with opened(f'{FIRST}/unsynced', os.O_RDONLY) as source, opened(f'{FIRST}/target') as target:
+    with opened(f'{FIRST}/unsynced') as source, opened(f'{FIRST}/target') as target:
         with stopped(*servers):
+            write(source, os.urandom(2 * MIB))
             if (pid := os.fork()) == 0:
                 os.copy_file_range(source, target, 2 * MIB, 0, 0)
                 os._exit(0)
@@ -186,17 +185,19 @@ def kill_cloner():
     assert stored('target') == b'own'
 
 
-def lose_page():
-    """The write-back needs a renewal, and the leader does not reply within the second mount's timeout."""
+def delay_page():
+    """The write-back needs a renewal, and the leader does not reply within the second mount's timeout of 5 s."""
     put(f'{SECOND}/mapped', b'old')
-    with opened(f'{SECOND}/mapped') as fd, mmap.mmap(fd, 3) as mapping:
+    # It starts first, because its copy of the descriptor would write the page back.
+    with (subprocess.Popen(['sh', '-c', f'read _; sleep 7; kill -CONT {pids["m1"]}'], stdin=subprocess.PIPE) as waker,
+          opened(f'{SECOND}/mapped') as fd, mmap.mmap(fd, 3) as mapping):
         mapping[:] = b'new'
         take('', 'mapped')
-        with stopped('m1'):
-            assert error_of(mapping.flush)
-        drop('', 'mapped')
-        with opened(f'{SECOND}/mapped') as other:
-            assert error_of(lambda: os.fsync(other)) and error_of(lambda: os.fsync(fd))
+        os.kill(pids['m1'], signal.SIGSTOP)
+        waker.stdin.close()
+        mapping.flush()
+        assert (stored('mapped'), stored('.snap/mapped/mapped')) == (b'new', b'old')
+    drop('', 'mapped')
 
 
 run_step(globals())

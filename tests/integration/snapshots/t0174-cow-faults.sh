@@ -16,8 +16,8 @@ fi
 step "a killed program clones nothing later" cow kill_cloner
 check "the servers are back" wait_for 60 all_copies
 mount_at "$second" "$D" -o timeout=5s
-step "a write-back that fails at the gate is told by the next fsync" cow lose_page
-check "and by the log" grep dropped "$second.log"
+step "a write-back waits at the gate for longer than the timeout" cow delay_page
+check "and nothing is dropped" eval '! grep dropped "$second.log"'
 "$cairn" umount --force "$second" > /dev/null 2>&1
 check "all are in sync again" wait_for 60 all_copies
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # F11: a mount that was idle for a minute before it fell asleep stops no snapshot, and changes none when it wakes up. One that may have
-# unsent writes in that directory loses its session after its timeout (F34).
+# unsent writes in that directory loses its session after its timeout (F34), and sends them again in its next one.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0179-sleeping-mount
 . "$here/snapshots.sh"
@@ -42,6 +42,5 @@ check "the leader has named the mount" grep "pause.aborted.*no answer from.*${se
 check "and has ended its session after its timeout" grep -E "session.expired.*silent_ms=[2-9][0-9]{4} cause=pause" "$D/m1/log"
 kept=$("$cairn" cat cairn:/busy/.snap/s/file)
 kill -CONT "$sleeper"
-echo end >&"${COPROC[1]}"
-check "awake, its program hears of the loss" eval '! read -rt 100 -u "${COPROC[0]}"'
+check "awake, its program loses nothing" eval 'end_writer && has busy/file old'
 check "and the snapshot stays" has busy/.snap/s/file "$kept"

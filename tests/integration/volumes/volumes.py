@@ -175,7 +175,8 @@ def k2_unpublish_waits_and_takes_no_error():
         c.publish(name, c.target(name))
     other = os.open(c.target('other'), os.O_RDONLY)
     cairn('dev', 'kill', 'c1', 'c2', 'c3')
-    write(f'{c.target("other")}/lost', b'x')
+    write(f'{c.target("other")}/unsent', b'x')
+    os.mkdir(f'{c.target("other")}/lost')  # it waits in the queue for that data, and ends with the session
     cairn('client', 'evict', c.mount, '--yes')
     cairn('dev', 'start', 'all')
     wait_for(lambda: errno_of(write, f'{c.target("v")}/0', b'') is None and 'HEALTH_OK' in cairn('health', check=False))
