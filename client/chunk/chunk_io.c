@@ -282,12 +282,15 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         return; /* on_checked continues */
     if (reply->is_remote && status == -ERR_NO_SESSION) {
         /* The leader says whether the session has ended, and session_lost then cancels the write.
-         * If it failed now, a program would start again in the same dead session. */
+         * If it failed now, a program would start again in the same dead session. A change
+         * waits for that verdict, too, so that its resize can tell the cause, and start again. */
         session_want_reclaim(c);
-        if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE || io->outlives_session)
+        bool awaits_verdict = io->kind == CHUNK_IO_CHANGE && io->session == c->session.id;
+        if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE || io->outlives_session ||
+            awaits_verdict)
             pause_io(io, -ERR_UNAVAILABLE);
         else
-            end(io, client_is_mount(c) ? -ERR_ASK_AGAIN : -ERR_IO);
+            end(io, -ERR_IO);
     } else if (status == 0) {
         succeed(io);
     } else if (io->kind == CHUNK_IO_READ) {

@@ -101,6 +101,19 @@ static void on_idle(void *arg)
     file_drop(f);
 }
 
+/* P6: a resend has no deadline, and neither has the flush of a close that has returned. So in an
+ * outage the calls that wait for them must time out by themselves. */
+static void fail_held_calls(struct file_data *fd)
+{
+    bool holds_calls = file_is_stranded(fd->f) || (fd->flushes_of_data != 0 && !fd->gate_closed);
+    if (!holds_calls || !client_is_mount(fd->f->c) || loop_now_ms() < flush_deadline(fd, 0))
+        return;
+    struct client_file *f = file_hold(fd->f);
+    gate_fail(fd, -ERR_TIMEOUT);
+    gate_resume(fd);
+    file_drop(f);
+}
+
 /* If the file is busy, the next call that could defer its commit sends it instead. */
 static void on_commit_time(void *arg)
 {
@@ -109,7 +122,9 @@ static void on_commit_time(void *arg)
     fd->is_commit_due = is_busy;
     loop_timer_start_ms(&fd->commit_timer,
                         is_busy && fd->mark.owes_time ? MARK_COMMIT_MS : COMMIT_MS);
-    if (!is_busy)
+    if (is_busy)
+        fail_held_calls(fd);
+    else
         flush_start(fd, FLUSH_TIMED, client_deadline(fd->f->c), flush_nobody_waits, NULL);
 }
 

@@ -159,6 +159,9 @@ static void note_failure(struct write_request *r, struct chunk_state *state, int
     bool is_chunk_lost = status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE);
     if (is_chunk_lost && (state->made || state->has_grown))
         flush_take_back(fd, state); /* earlier writes to the chunk are lost, too */
+    /* This error reports a power cut as well. A sync that did so again would drop later appends. */
+    if (is_chunk_lost && state->unsynced_epoch != 0 && state->unsynced_epoch < r->io.forgot_epoch)
+        state->unsynced_epoch = r->io.forgot_epoch;
     if (is_first_failure)
         file_tell_dropped(f, status);
     file_fail(f, status);
