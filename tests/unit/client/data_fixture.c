@@ -183,6 +183,16 @@ void data_send(void)
     write_send(df.handle->file->data);
 }
 
+void data_drain(void)
+{
+    data_send();
+    for (unsigned ms = 0; df.handle->file->data->piece_count != 0; ms++) {
+        if (ms == 40000)
+            on_late(NULL);
+        data_sleep_ms(1);
+    }
+}
+
 int data_flush(void)
 {
     data_begin();
@@ -262,6 +272,7 @@ void data_teardown(void)
         (void)data_close();
     CU_ASSERT_EQUAL(df.cluster->overlaps, 0);
     CU_ASSERT_EQUAL(df.cluster->crc_wrong, 0);
+    CU_ASSERT_EQUAL(df.cluster->slots_unsynced, 0);
     fake_cluster_destroy(df.cluster);
     loop_destroy(df.loop);
     free(df.read_data);
@@ -275,6 +286,9 @@ int main(int argc, char **argv)
         {"client/data_faults", NULL, NULL, data_setup, data_teardown, tests_data_faults},
         {"client/data_outage", NULL, NULL, data_setup, data_teardown, tests_data_outage},
         {"client/data_power", NULL, NULL, data_setup, data_teardown, tests_data_power},
+        {"client/data_resend", NULL, NULL, data_setup, data_teardown, tests_data_resend},
+        {"client/data_conflicts", NULL, NULL, data_setup, data_teardown, tests_data_conflicts},
+        {"client/data_room", NULL, NULL, data_setup, data_teardown, tests_data_room},
         {"client/data_saves", NULL, NULL, data_setup, data_teardown, tests_data_saves},
         {"client/data_others", NULL, NULL, data_setup, data_teardown, tests_data_others},
         {"client/data_write_behind", NULL, NULL, data_setup, data_teardown,

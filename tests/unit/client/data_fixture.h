@@ -21,7 +21,8 @@ struct data_fixture {
 extern struct data_fixture df;
 extern CU_TestInfo tests_copies[], tests_data[], tests_data_faults[], tests_data_outage[],
     tests_data_power[], tests_data_model[], tests_data_others[], tests_data_write_behind[],
-    tests_data_space[], tests_data_delegs[], tests_data_locks[], tests_data_saves[];
+    tests_data_space[], tests_data_delegs[], tests_data_locks[], tests_data_saves[],
+    tests_data_resend[], tests_data_conflicts[], tests_data_room[];
 
 void data_setup(void);
 int data_close(void); /* the client; before the teardown */
@@ -49,7 +50,8 @@ void data_open_for(uint64_t inode, uint32_t flags);
 struct buf *data_pattern(size_t size, uint64_t seed);
 int data_write(uint64_t offset, size_t size, uint64_t seed);
 int data_read(uint64_t offset, size_t size);
-void data_send(void); /* the buffered writes, without a commit */
+void data_send(void);  /* the buffered writes, without a commit */
+void data_drain(void); /* the same, and waits for their replies */
 int data_flush(void);
 int data_fsync(void);
 int data_truncate(uint64_t size);

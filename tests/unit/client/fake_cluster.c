@@ -4,11 +4,17 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 
 #include "common/base/check.h"
 #include "common/ring/ring.h"
 #include "tests/unit/client/fake_cluster_private.h"
+
+/* Where a change comes from. */
+struct origin {
+    uint64_t session;
+    uint64_t sequence; /* of the version that its first try has got */
+    bool is_new;       /* this is the first try */
+};
 
 /* A request that was carried out or will be; answered by its timer. */
 struct held {
@@ -17,9 +23,10 @@ struct held {
     struct rpc_request *req;
     struct loop_timer timer;
     struct chunk_id id;
+    struct origin origin;
     uint32_t first, last; /* blocks */
     uint64_t bytes;
-    bool is_change, cut;
+    bool obeys_hold, cut;
 };
 
 static struct fake_chunk *find(struct fake_cluster *k, const struct chunk_id *id, uint8_t copies,
@@ -36,14 +43,15 @@ static struct fake_chunk *find(struct fake_cluster *k, const struct chunk_id *id
     if (!create)
         return NULL;
     CHECK(free_one);
-    free_one->id = *id;
-    free_one->copies = copies;
-    free_one->data = mmap(NULL, CHUNK_SIZE, PROT_READ | PROT_WRITE,
-                          MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    CHECK(free_one->data != MAP_FAILED);
-    free_one->written = calloc(CHUNK_SIZE / BLOCK_SIZE, 1);
-    CHECK(free_one->written);
+    fake_chunk_init(free_one, id, copies);
     return free_one;
+}
+
+const struct fake_chunk *fake_cluster_chunk(struct fake_cluster *k, uint64_t inode,
+                                            const struct rec_chunk_slot *slot)
+{
+    struct chunk_id id = {inode, slot->index, slot->generation};
+    return find(k, &id, k->files[inode].layout, false);
 }
 
 /* Of the chunk that have data; each copy says the same. */
@@ -52,7 +60,7 @@ static uint32_t data_blocks(const struct fake_cluster *k, const struct chunk_id 
     uint32_t count = 0;
     for (unsigned i = 0; i < FAKE_CHUNKS; i++)
         for (uint32_t b = 0; chunk_id_equal(&k->chunks[i].id, id) && b < CHUNK_BLOCK_COUNT; b++)
-            count += k->has_remains || k->chunks[i].written[b];
+            count += k->has_remains || k->chunks[i].is_headless || k->chunks[i].written[b];
     return count;
 }
 
@@ -74,6 +82,8 @@ void fake_cluster_write(struct fake_cluster *k, uint64_t inode, uint64_t offset,
     memset(c->data + at, byte, size);
     memset(c->written + at / BLOCK_SIZE, 1, (at % BLOCK_SIZE + size - 1) / BLOCK_SIZE + 1);
     c->length = at + size > c->length ? at + size : c->length;
+    fake_chunk_touch(c, at, size);
+    fake_chunk_sync(c);
     attr->size = offset + size > attr->size ? offset + size : attr->size;
     slot->blocks = data_blocks(k, &id);
     slot->length = c->length;
@@ -90,10 +100,6 @@ void fake_cluster_move(struct fake_cluster *k, uint64_t inode, uint8_t copies)
         struct rec_chunk_slot *slot = &k->slots[inode][i];
         struct chunk_id id = {inode, slot->index, slot->generation};
         struct fake_chunk *from = find(k, &id, attr->layout, false);
-        k->forgot_epoch[inode] =
-            shard_table_chain(&k->table, attr->layout,
-                              ring_shard_of_chunk(inode, slot->index, k->table.shard_count))
-                .forgot_epoch;
         CHECK(from);
         id.generation = slot->generation = attr->chunk_generation + 1;
         struct fake_chunk *to = find(k, &id, copies, true);
@@ -103,6 +109,8 @@ void fake_cluster_move(struct fake_cluster *k, uint64_t inode, uint8_t copies)
                        BLOCK_SIZE);
         memcpy(to->written, from->written, CHUNK_BLOCK_COUNT);
         to->length = from->length;
+        fake_chunk_touch(to, 0, to->length);
+        fake_chunk_sync(to);
         if (!k->keep_garbage)
             from->id.generation = UINT32_MAX;
     }
@@ -136,16 +144,16 @@ static bool crcs_right(const struct msg_chunk_write *m, const uint8_t *data)
     return true;
 }
 
-static bool is_repeat(struct fake_cluster *k, uint64_t session, uint64_t op)
+static struct origin origin_of(struct fake_cluster *k, uint64_t session, uint64_t op)
 {
-    for (unsigned i = 0; i < FAKE_OPS; i++)
+    for (unsigned i = 0; i < FAKE_OPS && i < k->op_count; i++)
         if (k->ops[i].session == session && k->ops[i].op == op) {
             k->repeats++;
-            return true;
+            return (struct origin){session, k->ops[i].sequence, false};
         }
-    k->ops[k->op_count % FAKE_OPS].session = session;
-    k->ops[k->op_count++ % FAKE_OPS].op = op;
-    return false;
+    uint64_t sequence = k->numbers_writes ? k->op_count + 1 : 1;
+    k->ops[k->op_count++ % FAKE_OPS] = (typeof(k->ops[0])){session, op, sequence};
+    return (struct origin){session, sequence, true};
 }
 
 /* ---- answers ---- */
@@ -168,14 +176,22 @@ static bool is_stale(const struct fake_cluster *k, struct rpc_request *req,
     return true;
 }
 
-static void answer_done(struct rpc_request *req, uint64_t epoch, uint32_t blocks, bool reserved)
+bool fake_cluster_fence(const struct fake_cluster *k, struct rpc_request *req, uint64_t session)
+{
+    if (session > k->ended_session)
+        return false;
+    rpc_reply_error(req, -ERR_NO_SESSION, "", NULL);
+    return true;
+}
+
+static void answer_done(const struct held *h, uint64_t epoch, uint32_t blocks, bool reserved)
 {
     struct bytes body = {0};
     encode_chunk_write_r(&body, &(struct msg_chunk_write_r){.version_epoch = epoch,
-                                                            .version_seq = 1,
+                                                            .version_seq = h->origin.sequence,
                                                             .blocks = blocks,
                                                             .reserved = reserved});
-    rpc_reply(req, MSG_chunk_write_r, bytes_slice(&body), NULL, 0);
+    rpc_reply(h->req, MSG_chunk_write_r, bytes_slice(&body), NULL, 0);
     bytes_release(&body);
 }
 
@@ -183,7 +199,7 @@ static void on_held(void *arg)
 {
     struct held *h = arg;
     struct fake_cluster *k = h->target->cluster;
-    if (k->hold && h->is_change) {
+    if (k->hold && h->obeys_hold) {
         loop_timer_start_ms(&h->timer, 5);
         return;
     }
@@ -193,16 +209,22 @@ static void on_held(void *arg)
         rpc_server_disconnect(h->target->server, h->req->remote->connection);
         rpc_request_drop(h->req);
     } else {
-        answer_done(h->req, chain_of(k, h->id.inode, h->id.index).epoch, data_blocks(k, &h->id),
+        answer_done(h, chain_of(k, h->id.inode, h->id.index).epoch, data_blocks(k, &h->id),
                     !k->is_full);
     }
     free(h);
 }
 
+void fake_cluster_answer_writes(struct fake_cluster *k)
+{
+    LIST_EACH_OF(struct held, h, &k->held, node)
+        h->obeys_hold = h->bytes == 0;
+}
+
 /* Two changes of a block of one chunk under way at once break the rule. A repeated one may meet
- * its own first try. */
+ * its own first try, and any may meet one of an earlier session. */
 static void hold(struct fake_target *t, struct rpc_request *req, const struct chunk_id *id,
-                 uint32_t offset, uint32_t length, bool is_new)
+                 uint32_t offset, uint32_t length, struct origin origin)
 {
     struct fake_cluster *k = t->cluster;
     struct held *h = calloc(1, sizeof *h);
@@ -210,14 +232,15 @@ static void hold(struct fake_target *t, struct rpc_request *req, const struct ch
     h->target = t;
     h->req = req;
     h->id = *id;
+    h->origin = origin;
     h->first = offset / BLOCK_SIZE;
     h->last = length ? (offset + length - 1) / BLOCK_SIZE : h->first;
-    h->is_change = true;
+    h->obeys_hold = true;
     h->bytes = req->payload_size;
     h->cut = prng_chance(&k->prng, k->fault_per_mille / 2);
     LIST_EACH_OF(const struct held, other, &k->held, node) {
-        if (is_new && length && other->bytes && chunk_id_equal(&other->id, id) &&
-            other->first <= h->last && h->first <= other->last)
+        if (origin.is_new && other->origin.session == origin.session && length && other->bytes &&
+            chunk_id_equal(&other->id, id) && other->first <= h->last && h->first <= other->last)
             k->overlaps++;
     }
     list_append(&k->held, &h->node);
@@ -235,7 +258,7 @@ static void on_write(struct fake_target *t, struct rpc_request *req)
     struct fake_cluster *k = t->cluster;
     struct msg_chunk_write m;
     CHECK(decode_chunk_write(req->body, &m) == 0);
-    if (is_stale(k, req, &m.shard))
+    if (is_stale(k, req, &m.shard) || fake_cluster_fence(k, req, m.session))
         return;
     k->writes++;
     struct fake_chunk *c = find(k, &m.id, m.shard.layout, (m.flags & CHUNK_WRITE_CREATE) != 0);
@@ -245,8 +268,8 @@ static void on_write(struct fake_target *t, struct rpc_request *req)
     }
     if (m.length != req->payload_size || (m.length > 0 && !crcs_right(&m, req->payload->data)))
         k->crc_wrong++;
-    bool is_new = !is_repeat(k, m.session, m.op);
-    if (is_new) {
+    struct origin origin = origin_of(k, m.session, m.op);
+    if (origin.is_new) {
         if (m.length > 0)
             memcpy(c->data + m.offset, req->payload->data, m.length);
         k->reserves += (m.flags & CHUNK_WRITE_RESERVE) && m.crcs.size > 0;
@@ -256,10 +279,12 @@ static void on_write(struct fake_target *t, struct rpc_request *req)
         for (uint32_t b = m.offset / BLOCK_SIZE;
              m.length > 0 && b <= (m.offset + m.length - 1) / BLOCK_SIZE; b++)
             c->written[b] = 1;
-        c->unsynced = (m.flags & CHUNK_WRITE_SYNC) == 0;
+        fake_chunk_touch(c, m.offset, m.length);
+        if (m.flags & CHUNK_WRITE_SYNC)
+            fake_chunk_sync(c);
         k->syncs += (m.flags & CHUNK_WRITE_SYNC) != 0;
     }
-    hold(t, req, &m.id, m.offset, m.length, is_new);
+    hold(t, req, &m.id, m.offset, m.length, origin);
 }
 
 static void on_change(struct fake_target *t, struct rpc_request *req)
@@ -267,7 +292,7 @@ static void on_change(struct fake_target *t, struct rpc_request *req)
     struct fake_cluster *k = t->cluster;
     struct msg_chunk_change m;
     CHECK(decode_chunk_change(req->body, &m) == 0);
-    if (is_stale(k, req, &m.shard))
+    if (is_stale(k, req, &m.shard) || fake_cluster_fence(k, req, m.session))
         return;
     if (k->defers_syncs && m.kind == CHANGE_SYNC) {
         rpc_reply_error(req, -ERR_BUSY, "", NULL);
@@ -279,19 +304,19 @@ static void on_change(struct fake_target *t, struct rpc_request *req)
         rpc_reply_error(req, -ERR_LOST_CHUNK, "", NULL);
         return;
     }
-    bool is_new = !is_repeat(k, m.session, m.op);
+    struct origin origin = origin_of(k, m.session, m.op);
     if (m.kind == CHANGE_SYNC) {
-        c->unsynced = false;
+        fake_chunk_sync(c);
         k->syncs++;
-    } else if (m.kind == CHANGE_ZERO && is_new) {
+    } else if (m.kind == CHANGE_ZERO && origin.is_new) {
         uint32_t first = (m.offset + BLOCK_SIZE - 1) / BLOCK_SIZE;
         uint32_t end = (m.offset + m.length) / BLOCK_SIZE;
         memset(c->data + m.offset, 0, m.length);
         if (end > first)
             memset(c->written + first, 0, end - first);
-        c->unsynced = true;
+        fake_chunk_touch(c, m.offset, m.length);
     }
-    hold(t, req, &m.id, m.offset, m.kind == CHANGE_ZERO ? m.length : 0, is_new);
+    hold(t, req, &m.id, m.offset, m.kind == CHANGE_ZERO ? m.length : 0, origin);
 }
 
 static void on_read(struct fake_target *t, struct rpc_request *req)
@@ -299,11 +324,13 @@ static void on_read(struct fake_target *t, struct rpc_request *req)
     struct fake_cluster *k = t->cluster;
     struct msg_chunk_read m;
     CHECK(decode_chunk_read(req->body, &m) == 0);
+    if (is_stale(k, req, &m.shard))
+        return;
     k->reads++;
     t->reads++;
     struct fake_chunk *c = find(k, &m.id, m.shard.layout, false);
     CHECK(m.offset % BLOCK_SIZE == 0 && m.length % BLOCK_SIZE == 0);
-    if (!c || t->lost) {
+    if (!c || c->is_headless || t->lost) {
         rpc_reply_error(req, -ERR_LOST_CHUNK, "", NULL);
         return;
     }
@@ -425,24 +452,29 @@ struct fake_cluster *fake_cluster_create(struct loop *loop, uint64_t seed)
     return k;
 }
 
-void fake_cluster_destroy(struct fake_cluster *k)
+static void drop_held(struct fake_cluster *k)
 {
     LIST_EACH_OF(struct held, h, &k->held, node) {
         loop_timer_stop(&h->timer);
+        rpc_server_disconnect(h->target->server, h->req->remote->connection);
         rpc_request_drop(h->req);
         free(h);
     }
+    list_init(&k->held);
+    k->bytes_held = 0;
+}
+
+void fake_cluster_destroy(struct fake_cluster *k)
+{
+    drop_held(k);
     loop_timer_stop(&k->alive_timer);
     if (k->alive)
         rpc_request_drop(k->alive);
     rpc_server_destroy(k->meta);
     for (unsigned i = 0; i < FAKE_TARGETS; i++)
         rpc_server_destroy(k->target[i].server);
-    for (unsigned i = 0; i < FAKE_CHUNKS; i++) {
-        if (k->chunks[i].data)
-            munmap(k->chunks[i].data, CHUNK_SIZE);
-        free(k->chunks[i].written);
-    }
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        fake_chunk_release(&k->chunks[i]);
     shard_table_release(&k->table);
     free(k);
 }
@@ -496,6 +528,15 @@ void fake_cluster_power_cut(struct fake_cluster *k, bool is_real)
 {
     fake_cluster_stop(k);
     fake_cluster_start(k, is_real);
+}
+
+void fake_cluster_blackout(struct fake_cluster *k, enum fake_loss loss)
+{
+    drop_held(k);
+    k->op_count = 0;
+    for (unsigned i = 0; i < FAKE_CHUNKS; i++)
+        fake_chunk_lose_power(&k->chunks[i], loss, &k->prng);
+    fake_cluster_power_cut(k, true);
 }
 
 void fake_cluster_drop_head(struct fake_cluster *k, uint64_t inode, uint32_t index)

@@ -31,9 +31,7 @@ static void reply_open(struct fake_cluster *k, struct rpc_request *req, uint64_t
     struct bytes body = {0};
     encode_meta_open_r(&body, &(struct msg_meta_open_r){.attr = k->files[inode],
                                                         .created = created,
-                                                        .forgot_epoch = k->forgot_epoch[inode],
                                                         .cut_generation = k->cut_generation[inode],
-                                                        .is_unflushed = k->is_unflushed[inode],
                                                         .chunk_total = k->slot_count[inode],
                                                         .chunks = {.count = k->slot_count[inode],
                                                                    .items = k->slots[inode]},
@@ -60,6 +58,7 @@ static void on_claim(struct fake_cluster *k, struct rpc_request *req)
     k->is_open = r.is_open != 0;
     encode_meta_open_r(
         &body, &(struct msg_meta_open_r){.attr = k->files[r.inode],
+                                         .is_unclean = k->is_unclean[r.inode],
                                          .chunk_total = k->slot_count[r.inode],
                                          .chunks = {.count = in_parts ? 0 : k->slot_count[r.inode],
                                                     .items = k->slots[r.inode]},
@@ -129,6 +128,25 @@ static uint32_t wanted_generation(struct fake_cluster *k, uint64_t inode, uint32
     return slot ? slot->generation : k->files[inode].chunk_generation;
 }
 
+/* The slots stay sorted. */
+static struct rec_chunk_slot *slot_add(struct fake_cluster *k, uint64_t inode, uint32_t index)
+{
+    struct rec_chunk_slot *slot = &k->slots[inode][k->slot_count[inode]];
+    CHECK(k->slot_count[inode] < 16);
+    k->slot_count[inode]++;
+    for (; slot != k->slots[inode] && slot[-1].index > index; slot--)
+        *slot = slot[-1];
+    return slot;
+}
+
+static void slot_set(struct fake_cluster *k, uint64_t inode, struct rec_chunk_slot *known,
+                     const struct rec_chunk_slot *slot)
+{
+    const struct fake_chunk *c = fake_cluster_chunk(k, inode, slot);
+    k->slots_unsynced += c && (!c->disk.exists || c->disk.length < slot->length);
+    *known = *slot;
+}
+
 static int commit(struct fake_cluster *k, const struct msg_meta_commit *r)
 {
     struct wire_attr *attr = &k->files[r->inode];
@@ -147,17 +165,14 @@ static int commit(struct fake_cluster *k, const struct msg_meta_commit *r)
     for (unsigned i = 0; i < FAKE_CHUNKS; i++)
         k->commit_unsynced += k->chunks[i].id.inode == r->inode && k->chunks[i].unsynced;
     while (rec_chunk_slot_next(&cursor, &slot)) {
-        CHECK(k->slot_count[r->inode] < 16);
         struct rec_chunk_slot *known = slot_at(k, r->inode, slot.index);
-        if (!known)
-            known = &k->slots[r->inode][k->slot_count[r->inode]++];
-        *known = slot;
+        slot_set(k, r->inode, known ? known : slot_add(k, r->inode, slot.index), &slot);
     }
     cursor = r->touched.raw;
     while (rec_chunk_slot_next(&cursor, &slot)) {
         struct rec_chunk_slot *known = slot_at(k, r->inode, slot.index);
         if (known && known->generation == slot.generation)
-            *known = slot;
+            slot_set(k, r->inode, known, &slot);
     }
     fake_cluster_count_blocks(k, r->inode);
     if (r->size_min > attr->size)
@@ -169,6 +184,8 @@ static int commit(struct fake_cluster *k, const struct msg_meta_commit *r)
 static void on_commit(struct fake_cluster *k, struct rpc_request *req)
 {
     DECODE(meta_commit, req);
+    if (fake_cluster_fence(k, req, r.caller.session))
+        return;
     struct bytes body = {0};
     int status = commit(k, &r);
     if (status != 0) {
@@ -178,7 +195,26 @@ static void on_commit(struct fake_cluster *k, struct rpc_request *req)
     encode_meta_entry_r(&body, &(struct msg_meta_entry_r){.attr = k->files[r.inode],
                                                           .index = k->index,
                                                           .is_marked = r.sets_mark});
-    reply(req, MSG_meta_entry_r, &body);
+    if (!k->holds_commit) {
+        reply(req, MSG_meta_entry_r, &body);
+        return;
+    }
+    k->holds_commit = false;
+    k->commit_request = req;
+    k->commit_reply = body;
+}
+
+void fake_cluster_send_commit(struct fake_cluster *k)
+{
+    reply(k->commit_request, MSG_meta_entry_r, &k->commit_reply);
+    k->commit_request = NULL;
+}
+
+void fake_cluster_renew(struct fake_cluster *k, uint64_t inode)
+{
+    k->files[inode].chunk_generation++;
+    k->is_unclean[inode] = false;
+    changed(k, inode);
 }
 
 /* A stamp makes the mtime one nanosecond later. */
@@ -192,7 +228,7 @@ static void on_unmark(struct fake_cluster *k, struct rpc_request *req)
     reply_entry(req, &k->files[r.inode]);
 }
 
-/* Of what clients answer first only closes happen here. */
+/* Of what clients answer first only closes happen here, and renames are counted. */
 static void on_many(struct fake_cluster *k, struct rpc_request *req)
 {
     DECODE(meta_many, req);
@@ -201,6 +237,11 @@ static void on_many(struct fake_cluster *k, struct rpc_request *req)
     struct bytes body = {0};
     int status = 0;
     while (status == 0 && rec_change_next(&r.changes.raw, &change)) {
+        if (change.code == MSG_meta_rename) {
+            k->renames++;
+            k->renamed_size = k->files[k->inode_count + 1].size;
+            continue;
+        }
         CHECK(change.code == MSG_meta_commit && decode_meta_commit(change.body, &one) == 0);
         status = commit(k, &one);
     }
@@ -295,6 +336,23 @@ static void on_lock(struct fake_cluster *k, struct rpc_request *req)
     reply(req, MSG_done_r, &body);
 }
 
+static void on_setattr(struct fake_cluster *k, struct rpc_request *req)
+{
+    DECODE(meta_setattr, req);
+    if (fake_cluster_fence(k, req, r.caller.session))
+        return;
+    if (k->setattr_fails != 0) {
+        rpc_reply_error(req, k->setattr_fails, "", NULL);
+        return;
+    }
+    k->setattrs++;
+    if (r.valid & SETATTR_GENERATION)
+        fake_cluster_renew(k, r.inode);
+    else
+        set_size(k, r.inode, r.size);
+    reply_entry(req, &k->files[r.inode]);
+}
+
 static void on_file(struct fake_cluster *k, struct rpc_request *req)
 {
     if (req->code == MSG_meta_numbers || req->code == MSG_meta_read_times) {
@@ -329,18 +387,8 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
     } else if (req->code == MSG_meta_getattr) {
         DECODE(meta_getattr, req);
         reply_entry(req, &k->files[r.inode]);
-    } else if (req->code == MSG_meta_setattr && k->setattr_fails != 0) {
-        rpc_reply_error(req, k->setattr_fails, "", NULL);
     } else if (req->code == MSG_meta_setattr) {
-        DECODE(meta_setattr, req);
-        k->setattrs++;
-        if (r.valid & SETATTR_GENERATION) {
-            k->files[r.inode].chunk_generation++;
-            changed(k, r.inode);
-        } else {
-            set_size(k, r.inode, r.size);
-        }
-        reply_entry(req, &k->files[r.inode]);
+        on_setattr(k, req);
     } else {
         DECODE(meta_chunks, req);
         struct bytes body = {0};
@@ -387,6 +435,18 @@ static void answer_alive(void *arg)
     k->recalled = 0;
     loop_timer_stop(&k->alive_timer);
     reply(k->alive, MSG_session_alive_r, &body);
+    k->alive = NULL;
+}
+
+void fake_cluster_end_session(struct fake_cluster *k)
+{
+    k->ended_session = k->session++ + 100;
+    k->recall_count = 0;
+    for (uint64_t inode = 2; inode <= k->inode_count + 1; inode++)
+        k->is_unclean[inode] = true;
+    loop_timer_stop(&k->alive_timer);
+    if (k->alive)
+        rpc_reply_error(k->alive, -ERR_NO_SESSION, "", NULL);
     k->alive = NULL;
 }
 

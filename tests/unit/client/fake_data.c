@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/file/data.h"
+#include "client/file/resend.h"
 #include "client/file/deleg_driver.h"
 #include "client/core/clock.h"
 #include "client/file/attr.h"
@@ -54,9 +54,8 @@ void client_data_create(struct client *c)
     c->data = NULL;
 }
 
-bool unsynced_has(const struct client *c, uint64_t inode)
+bool file_may_be_unsynced(const struct client *, uint64_t)
 {
-    (void)c, (void)inode;
     return false;
 }
 
@@ -77,25 +76,30 @@ void mark_confirm(struct file_data *fd)
     (void)fd;
 }
 
-bool mark_covers_all(const struct client_file *f)
+void resend_table_changed(struct client *)
 {
-    (void)f;
+}
+
+void resend_note_base(struct client_file *)
+{
+}
+
+bool resend_has_base(const struct client_file *)
+{
     return false;
 }
 
-void unsynced_table_changed(struct client *c)
+void resend_after_lost_session(struct client_file *f)
 {
-    (void)c;
+    UNREACHABLE("file %p", (void *)f);
 }
 
-void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut_generation)
+void resend_give_up(struct client_file *f, int status)
 {
-    (void)f, (void)forgot_epoch, (void)cut_generation;
-}
-
-void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
-{
-    (void)c, (void)r;
+    file_tell_dropped(f, status);
+    file_fail(f, status);
+    file_discard_pages(f);
+    file_cleaned(f);
 }
 
 void client_data_destroy(struct client *c)

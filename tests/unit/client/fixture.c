@@ -189,6 +189,7 @@ int main(int argc, char **argv)
         {"client/deleg", NULL, NULL, NULL, NULL, tests_deleg},
         {"client/chunk_map", NULL, NULL, NULL, NULL, tests_chunk_map},
         {"client/open_order", NULL, NULL, NULL, NULL, tests_open_order},
+        {"client/resend_base", NULL, NULL, NULL, NULL, tests_resend_base},
         {"client/attr_cache", NULL, NULL, cache_setup, cache_teardown, tests_attr_cache},
         {"client/meta", NULL, NULL, client_setup, client_teardown, tests_client},
         {"client/lock", NULL, NULL, client_setup, client_teardown, tests_lock},

@@ -16,6 +16,7 @@ EXTRA_PROGRAMS += %D%/test-client.img
     %D%/test_op.c \
     %D%/test_open_order.c \
     %D%/test_deep_trees.c \
+    %D%/test_resend_base.c \
     %D%/test_write_behind.c \
     %D%/test_session.c tests/lib/blocking_calls.c tests/lib/blocking_calls.h \
     %D%/test_deleg.c
@@ -31,12 +32,17 @@ EXTRA_PROGRAMS += %D%/test-client-data.img
 %C%_test_client_data_img_SOURCES = \
     %D%/data_fixture.c %D%/data_fixture.h \
     %D%/fake_cluster.c %D%/fake_cluster.h \
+    %D%/fake_cluster_disk.c \
     %D%/fake_cluster_meta.c %D%/fake_cluster_private.h \
+    %D%/view.c %D%/view.h \
     %D%/test_copies.c \
     %D%/test_data.c \
+    %D%/test_data_conflicts.c \
     %D%/test_data_faults.c \
     %D%/test_data_outage.c \
     %D%/test_data_power.c \
+    %D%/test_data_resend.c \
+    %D%/test_data_room.c \
     %D%/test_data_saves.c \
     %D%/test_data_locks.c \
     %D%/test_data_model.c \

@@ -63,17 +63,14 @@ static void fsync_syncs_before_it_commits(void)
     client_release(df.handle);
 }
 
-/* fsync through a later open makes stable what an earlier one wrote (P1: `cp; sync FILE`). */
-static void fsync_after_reopen_syncs(void)
+/* P1: the one write of a small file carries the sync of its close. */
+static void close_syncs_before_it_commits(void)
 {
     data_create("a");
     CU_ASSERT_EQUAL(data_write(0, 4096, 1), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
-    client_release(df.handle);
-    data_open(2);
-    CU_ASSERT_EQUAL(df.cluster->syncs, 0);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    CU_ASSERT_EQUAL(df.cluster->syncs, 1);
+    CU_ASSERT(df.cluster->syncs == 1 && df.cluster->changes == 0);
+    CU_ASSERT(df.cluster->commits == 1 && df.cluster->commit_unsynced == 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.cluster->syncs, 1);
     client_release(df.handle);
@@ -300,7 +297,7 @@ static void buffered_overwrite_carries_its_sync(void)
     T(small_file_costs_two_rpcs)           \
     T(small_writes_are_gathered)           \
     T(fsync_syncs_before_it_commits)       \
-    T(fsync_after_reopen_syncs)            \
+    T(close_syncs_before_it_commits)       \
     T(reads_see_unsent_writes)             \
     T(grown_file_shows_no_old_bytes)       \
     T(punched_ranges_are_zeros)            \

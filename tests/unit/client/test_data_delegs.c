@@ -25,22 +25,6 @@ static int write_back(uint64_t seed)
     return data_wait();
 }
 
-/* L16: others may have the file by now. */
-static void pages_of_a_lost_session_stay_out(void)
-{
-    write_one();
-    CU_ASSERT_EQUAL(write_back(2), 0);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    session_lost(df.client, df.client->session.id);
-    CU_ASSERT_EQUAL(write_back(3), -ERR_IO);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO); /* a rename asks the client, not the kernel */
-    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
-    CU_ASSERT(data_is_pattern(0, 4096, 2));
-    CU_ASSERT_EQUAL(data_write(0, 4096, 4), 0);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    client_release(df.handle);
-}
-
 static bool pass_barrier(void *arg, uint64_t inode)
 {
     client_passed_barrier(arg, inode);
@@ -63,19 +47,22 @@ static void a_late_write_back_fails(void)
     client_release(df.handle);
 }
 
-/* The mark covers the earlier writes, but not a page that still waits at the gate. */
-static void a_waiting_page_of_a_marked_file_is_missed(void)
+/* The mark ends with the session. The earlier writes stay, and so does a page at the gate. */
+static void a_waiting_page_of_a_marked_file_is_kept(void)
 {
     write_one();
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
     struct file_data *fd = df.handle->file->data;
-    fd->mark = (struct file_mark){.state = MARK_SET, .synced_count = fd->write_count};
+    fd->mark = (struct file_mark){.state = MARK_SET};
     fd->gate_closed = true;
     data_begin();
     client_write_back(df.handle, 0, data_pattern(4096, 3), 0, 4096, data_on_done, NULL);
     session_lost(df.client, df.client->session.id);
-    CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
+    CU_ASSERT_FALSE(mark_may_exist(df.handle->file));
+    gate_open(fd);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT(data_read(0, 4096) == 0 && data_is_pattern(0, 4096, 3));
     client_release(df.handle);
 }
 
@@ -576,32 +563,31 @@ static void an_open_overtakes_no_close(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                                 \
-    T(a_tail_is_read_here_once)                  \
-    T(a_tail_is_never_stale)                     \
-    T(a_retry_checks_earlier_steps)              \
-    T(a_refusal_fails_one_call)                  \
-    T(a_prepared_mount_extends_no_file)          \
-    T(a_vote_waits_for_no_write)                 \
-    T(busy_readers_hold_up_no_empty_answer)      \
-    T(the_end_is_told_first)                     \
-    T(a_read_ahead_beyond_the_end_is_refused)    \
-    T(a_read_older_than_a_inval_tells_no_end)    \
-    T(a_read_older_than_a_lookup_tells_no_end)   \
-    T(pages_of_a_lost_session_stay_out)          \
-    T(a_late_write_back_fails)                   \
-    T(a_waiting_page_of_a_marked_file_is_missed) \
-    T(a_write_outlives_no_lock)                  \
-    T(a_resize_outlives_no_delegation)           \
-    T(pages_end_with_the_file)                   \
-    T(a_recall_before_the_chunks_counts)         \
-    T(opens_again_without_asking)                \
-    T(an_open_overtakes_no_close)                \
-    T(a_call_outwaits_no_endless_commit)         \
-    T(a_call_outwaits_no_full_leader)            \
-    T(a_waiting_read_ends_in_time)               \
-    T(a_page_that_fails_at_the_gate_is_missed)   \
-    T(each_call_has_its_own_time)                \
+#define TESTS(T)                               \
+    T(a_tail_is_read_here_once)                \
+    T(a_tail_is_never_stale)                   \
+    T(a_retry_checks_earlier_steps)            \
+    T(a_refusal_fails_one_call)                \
+    T(a_prepared_mount_extends_no_file)        \
+    T(a_vote_waits_for_no_write)               \
+    T(busy_readers_hold_up_no_empty_answer)    \
+    T(the_end_is_told_first)                   \
+    T(a_read_ahead_beyond_the_end_is_refused)  \
+    T(a_read_older_than_a_inval_tells_no_end)  \
+    T(a_read_older_than_a_lookup_tells_no_end) \
+    T(a_late_write_back_fails)                 \
+    T(a_waiting_page_of_a_marked_file_is_kept) \
+    T(a_write_outlives_no_lock)                \
+    T(a_resize_outlives_no_delegation)         \
+    T(pages_end_with_the_file)                 \
+    T(a_recall_before_the_chunks_counts)       \
+    T(opens_again_without_asking)              \
+    T(an_open_overtakes_no_close)              \
+    T(a_call_outwaits_no_endless_commit)       \
+    T(a_call_outwaits_no_full_leader)          \
+    T(a_waiting_read_ends_in_time)             \
+    T(a_page_that_fails_at_the_gate_is_missed) \
+    T(each_call_has_its_own_time)              \
     T(a_new_number_gives_all_back)
 
 CU_TestInfo tests_data_delegs[] = {

@@ -175,6 +175,8 @@ static void sync_has_one_deadline(void)
     data_teardown();
     data_setup_with(0, 1500);
     write_one();
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    data_drain();
     for (unsigned i = 0; i < FAKE_TARGETS; i++)
         df.cluster->target[i].fail_count = 100000; /* no answer */
     df.cluster->commit_fails = -ERR_BUSY;
@@ -385,27 +387,22 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     data_on_done(arg, status);
 }
 
-/* D28: a read of lost growth waits for a flush. It must not report the end of the file. */
+/* D28: a tool's read of lost growth waits for a new map. It must not report the end of the file. */
 static void lost_session_fails_a_read(void)
 {
     write_one();
-    CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(data_write(8192, 500, 2), 0);
-    struct file_data *fd = df.handle->file->data;
-    fd->push = true;
-    write_send(fd);
-    while (fd->piece_count != 0)
-        data_sleep_ms(1);
-    df.cluster->chunks[0].length = 8192;
-    fake_cluster_power_cut(df.cluster, true);
-    df.cluster->defers_syncs = true;
+    data_drain();
+    fake_cluster_blackout(df.cluster, FAKE_LOSES_ALL);
+    df.cluster->holds_map = true;
     data_begin();
     client_read(df.handle, 8192, 500, on_read, NULL);
-    while (df.pending > 0 && list_empty(&fd->flushes))
+    while (df.pending > 0 && df.cluster->holds_map)
         data_sleep_ms(1);
-    CU_ASSERT_EQUAL(df.pending, 1);
+    CU_ASSERT_EQUAL_FATAL(df.pending, 1);
     session_lost(df.client, df.client->session.id);
     CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
+    fake_cluster_send_map(df.cluster);
     client_release(df.handle);
 }
 

@@ -14,6 +14,13 @@ static uint64_t model_end; /* size of the file, relative to base */
 static const struct client_caller root;
 static unsigned reads_under_way;
 
+/* Faults that take a mount's unsynced writes. */
+static struct {
+    bool are_on, end_sessions;
+    struct prng prng;
+    struct loop_timer timer;
+} losses;
+
 struct expected {
     uint64_t offset;
     size_t size;
@@ -60,7 +67,7 @@ static void model_read(uint64_t at, size_t size)
     e->data = malloc(e->size + 1);
     memcpy(e->data, model + at, e->size);
     data_begin();
-    client_read(df.handle, base + at, size, on_read, e);
+    client_read_direct(df.handle, base + at, size, on_read, e);
 }
 
 static void model_write(struct prng *p, uint64_t at, size_t size)
@@ -74,14 +81,44 @@ static void model_write(struct prng *p, uint64_t at, size_t size)
     client_write(df.handle, base + at, block, 0, size, data_on_done, NULL);
 }
 
+/* A resize that meets a resend ends with -ERR_ASK_AGAIN, and a mount then repeats it. One that is
+ * under way when its session ends may fail (L40). That leaves no error for the next fsync. */
+static bool is_interrupted(int status)
+{
+    bool has_lost_session = status == -ERR_IO && df.cluster->ended_session != 0;
+    return losses.are_on && (status == -ERR_ASK_AGAIN || has_lost_session);
+}
+
+static void on_resized(void *ret_status, int status)
+{
+    *(int *)ret_status = status;
+    data_on_done(NULL, is_interrupted(status) ? 0 : status);
+}
+
+static void on_truncated(void *ret_status, int status, const struct wire_attr *)
+{
+    on_resized(ret_status, status);
+}
+
+/* With losses no later call may begin before the resize has succeeded. */
+static bool must_repeat(const int *status)
+{
+    if (losses.are_on)
+        data_wait();
+    return is_interrupted(*status);
+}
+
 static void model_zero(uint64_t at, size_t size, enum client_fallocate_mode mode)
 {
     let_reads_end();
     memset(model + at, 0, size);
     if (mode == CLIENT_ZERO_RANGE && at + size > model_end)
         model_end = at + size;
-    data_begin();
-    client_fallocate(df.handle, &root, mode, base + at, size, data_on_done, NULL);
+    static int status;
+    do {
+        data_begin();
+        client_fallocate(df.handle, &root, mode, base + at, size, on_resized, &status);
+    } while (must_repeat(&status));
 }
 
 static void model_truncate(uint64_t size)
@@ -90,8 +127,11 @@ static void model_truncate(uint64_t size)
     if (size < model_end)
         memset(model + size, 0, MODEL_SIZE - size);
     model_end = size;
-    data_begin();
-    client_truncate(df.handle, &root, base + size, data_on_attr, NULL);
+    static int status;
+    do {
+        data_begin();
+        client_truncate(df.handle, &root, base + size, on_truncated, &status);
+    } while (must_repeat(&status));
 }
 
 static size_t random_size(struct prng *p)
@@ -134,6 +174,21 @@ static void random_step(struct prng *p)
     }
 }
 
+static void on_loss_time(void *)
+{
+    if (losses.end_sessions && prng_chance(&losses.prng, 500))
+        fake_cluster_end_session(df.cluster);
+    else
+        fake_cluster_blackout(df.cluster, (enum fake_loss)prng_below(&losses.prng, 3));
+}
+
+static void expect_model_on_disks(void)
+{
+    static uint8_t stored[MODEL_SIZE];
+    CU_ASSERT(fake_cluster_read_disks(df.cluster, 2, base, model_end, stored));
+    CU_ASSERT(memcmp(stored, model, model_end) == 0);
+}
+
 static void run_model(unsigned rounds)
 {
     struct prng p;
@@ -143,6 +198,8 @@ static void run_model(unsigned rounds)
     data_create("a");
     CU_ASSERT_EQUAL(data_truncate(base), 0);
     for (unsigned round = 0; round < rounds && df.worst == 0; round++) {
+        if (losses.are_on && !loop_timer_is_running(&losses.timer) && prng_chance(&p, 600))
+            loop_timer_start_ms(&losses.timer, prng_below(&p, 40));
         for (unsigned i = 0; i < BATCH; i++)
             random_step(&p);
         if (prng_chance(&p, 700))
@@ -150,6 +207,7 @@ static void run_model(unsigned rounds)
         if (prng_chance(&p, 100)) { /* another client's eyes: nothing is buffered any more */
             data_wait();
             CU_ASSERT_EQUAL(data_flush(), 0);
+            expect_model_on_disks();
             for (uint64_t at = 0; at < MODEL_SIZE; at += 1 << 20)
                 model_read(at, 1 << 20);
             data_wait();
@@ -159,6 +217,7 @@ static void run_model(unsigned rounds)
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.worst, 0);
     CU_ASSERT_EQUAL(df.cluster->files[2].size, base + model_end);
+    expect_model_on_disks();
     for (uint64_t at = 0; at < MODEL_SIZE; at += 1 << 20)
         model_read(at, 1 << 20);
     data_wait();
@@ -180,8 +239,34 @@ static void contents_match_the_model_under_faults(void)
     run_model(ROUNDS / 2);
 }
 
-#define TESTS(T)                \
-    T(contents_match_the_model) \
+static void run_model_with_losses(bool end_sessions)
+{
+    data_be_mount();
+    df.cluster->delay_ms = 3;
+    df.cluster->numbers_writes = true;
+    losses = (typeof(losses)){.are_on = true, .end_sessions = end_sessions};
+    prng_init(&losses.prng, random_u64());
+    loop_timer_init(&losses.timer, df.loop, on_loss_time, NULL);
+    run_model(ROUNDS / 2);
+    loop_timer_stop(&losses.timer);
+    losses.are_on = false;
+}
+
+/* P11: the same for a mount, while all chunkservers lose power at any moment. No call fails. */
+static void contents_outlast_power_cuts(void)
+{
+    run_model_with_losses(false);
+}
+
+static void contents_outlast_lost_sessions(void)
+{
+    run_model_with_losses(true);
+}
+
+#define TESTS(T)                      \
+    T(contents_match_the_model)       \
+    T(contents_outlast_power_cuts)    \
+    T(contents_outlast_lost_sessions) \
     T(contents_match_the_model_under_faults)
 
 CU_TestInfo tests_data_model[] = {

@@ -3,7 +3,6 @@
 #include "client/core/table.h"
 #include "client/file/data.h"
 #include "client/file/map_load.h"
-#include "common/ring/ring.h"
 #include "tests/unit/client/data_fixture.h"
 #include "client/core/clock.h"
 
@@ -67,58 +66,6 @@ static void sync_is_for_others_too(void)
     client_release(df.handle);
     CU_ASSERT_EQUAL(syncs_after_others(false), 2); /* the disks do not flush */
     CU_ASSERT_EQUAL(syncs_after_others(true), 0);
-}
-
-static void close_and_age(void)
-{
-    client_release(df.handle);
-    df.cluster->clean_index = UINT64_MAX;
-    data_sleep_ms(5000);
-    df.cluster->clean_index = 0;
-    data_recall_all();
-}
-
-/* Appends in the second chunk. Then the shard of the other host's unflushed tail loses its
- * caches. */
-static void append_behind_a_loss(void)
-{
-    struct shard_table *table = &df.cluster->table;
-    uint32_t shard = ring_shard_of_chunk(2, 0, table->shard_count);
-    CU_ASSERT_NOT_EQUAL_FATAL(shard, ring_shard_of_chunk(2, 1, table->shard_count));
-    data_open(2);
-    CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 4096, 2), 0);
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    struct shard s = table->shards[df.cluster->files[2].layout][shard];
-    s.forgot_epoch = ++s.epoch;
-    s.changed_version = table->version = ++df.cluster->index;
-    CU_ASSERT_EQUAL(shard_table_put_shard(table, df.cluster->files[2].layout, shard, &s), 0);
-    client_heard_table(df.client, table->version);
-    close_and_age();
-}
-
-/* D51: also if the file has grown into that chunk again. */
-static void cut_takes_a_flushed_append(void)
-{
-    data_create("a");
-    close_and_age();
-    fake_cluster_write(df.cluster, 2, 0, 4096, 1);
-    df.cluster->is_unflushed[2] = true;
-    append_behind_a_loss();
-    fake_cluster_write(df.cluster, 2, 0, 4096, 1); /* the end was flushed: no cut */
-    data_open(2);
-    close_and_age();
-    CU_ASSERT_EQUAL(df.client->inodes.aging_count, 0);
-    append_behind_a_loss();
-    fake_cluster_cut(df.cluster, 2);
-    df.cluster->cut_generation[2] = ++df.cluster->files[2].chunk_generation;
-    df.cluster->is_unflushed[2] = false;
-    fake_cluster_write(df.cluster, 2, CHUNK_SIZE, 4096, 3);
-    data_open(2);
-    close_and_age();
-    data_open(2);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    client_release(df.handle);
 }
 
 static void on_read_size(void *arg, int status, const struct slice *pieces, unsigned count,
@@ -334,65 +281,9 @@ static void unwanted_appends_are_not_done(void)
     client_release(df.handle);
 }
 
-/* Closes so many other files with unsynced writes that all earlier ones lose their place. */
-static void crowd_out(void)
-{
-    static uint64_t inode = 1000;
-    const struct shard_table *table = &df.cluster->table;
-    for (unsigned i = 0; i < INODES_AGING_MAX; i++) {
-        struct client_file *f = file_get(df.client, ++inode);
-        chunk_state_unsynced(chunk_state_get(file_data_get(f)->chunks, 0),
-                             df.cluster->files[2].layout, table->version);
-        file_drop(f);
-    }
-}
-
-static void overwrite_and_crowd_out(void)
-{
-    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    client_release(df.handle);
-    data_sleep_ms(50);
-    crowd_out();
-}
-
-static int fsync_after_a_power_cut(void)
-{
-    fake_cluster_power_cut(df.cluster, true);
-    client_heard_table(df.client, df.cluster->table.version);
-    data_sleep_ms(50);
-    data_open(2);
-    return data_fsync();
-}
-
-/* D52 */
-static void loss_outlasts_many_files(void)
-{
-    write_one();
-    overwrite_and_crowd_out();
-    CU_ASSERT_EQUAL(fsync_after_a_power_cut(), -ERR_IO);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    overwrite_and_crowd_out();
-    df.cluster->clean_index = UINT64_MAX;
-    data_sleep_ms(4000);
-    CU_ASSERT_EQUAL(df.client->inodes.maybe_lost_count, 0);
-    CU_ASSERT_EQUAL(fsync_after_a_power_cut(), 0);
-    df.cluster->clean_index = 0;
-    overwrite_and_crowd_out();
-    data_open(2);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    client_release(df.handle);
-    CU_ASSERT_EQUAL(fsync_after_a_power_cut(), 0);
-    overwrite_and_crowd_out();
-    data_open(2); /* it stays open, so the client's end closes one file too many */
-    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-}
-
 #define TESTS(T)                             \
     T(holes_are_filled_by_others)            \
     T(sync_is_for_others_too)                \
-    T(cut_takes_a_flushed_append)            \
-    T(loss_outlasts_many_files)              \
     T(waiting_read_meets_a_cut)              \
     T(each_sync_tells_its_loss)              \
     T(size_after_a_failed_write)             \

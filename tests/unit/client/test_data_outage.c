@@ -1,14 +1,8 @@
-/* A mount during an outage. A close waits for its own time limit, and not for that of a recall.
- * Cached pages go when the leases end. */
+/* A mount during an outage. A close waits for its sync, even during a recall, and its timeout
+ * drops nothing. Cached pages go when the leases end. */
 #include "client/core/clock.h"
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
-
-static void set_chunkservers_silent(bool is_silent)
-{
-    for (unsigned i = 0; i < FAKE_TARGETS; i++)
-        df.cluster->target[i].fail_count = is_silent ? 100000 : 0;
-}
 
 /* Leaves a close that waits for the sync of the file's growth, and a recall behind it. */
 static void begin_recalled_close(void)
@@ -18,45 +12,42 @@ static void begin_recalled_close(void)
     data_be_mount();
     data_create("a");
     CU_ASSERT_EQUAL(data_write(0, 500, 2), 0);
-    struct file_data *fd = df.handle->file->data;
-    fd->push = true;
-    write_send(fd);
-    while (fd->piece_count != 0)
-        data_sleep_ms(1);
-    set_chunkservers_silent(true);
-    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    data_drain();
+    df.cluster->defers_syncs = true;
     data_begin();
     client_flush(df.handle, data_on_done, NULL);
     df.cluster->recalled = client_handle_inode(df.handle);
-    data_sleep_ms(3000);
+    data_sleep_ms(30000);
+    CU_ASSERT(df.pending == 1 && df.cluster->commits == 0);
+    CU_ASSERT_EQUAL(df.cluster->claimed, DELEG_MODE_WRITE);
 }
 
 static void expect_saved(void)
 {
-    CU_ASSERT_EQUAL(df.cluster->files[2].size, 500);
-    set_chunkservers_silent(false);
+    CU_ASSERT(df.cluster->files[2].size == 500 && df.cluster->commit_unsynced == 0);
+    CU_ASSERT_EQUAL(df.cluster->claimed, DELEG_MODE_NONE);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     client_release(df.handle);
 }
 
-/* D36: a close promises no sync, so it has succeeded once it has committed. */
-static void recall_ends_the_wait(void)
+/* D36: the next host must not append behind bytes that a power cut can take. */
+static void recall_waits_for_the_sync(void)
 {
     begin_recalled_close();
+    df.cluster->defers_syncs = false;
     CU_ASSERT_EQUAL(data_wait(), 0);
+    data_sleep_ms(1000);
     expect_saved();
 }
 
-static void close_waits_for_the_leader(void)
+/* P6 */
+static void late_close_drops_nothing(void)
 {
     begin_recalled_close();
-    df.cluster->is_silent = true;
-    df.client->cache.until_ms = 0;
-    data_sleep_ms(20000);
-    CU_ASSERT_EQUAL(df.pending, 1);
-    df.cluster->is_silent = false;
-    set_chunkservers_silent(false);
-    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_UNAVAILABLE);
+    CU_ASSERT(df.cluster->commits == 0 && client_handle_dirty(df.handle));
+    df.cluster->defers_syncs = false;
+    data_sleep_ms(2000);
     expect_saved();
 }
 
@@ -89,8 +80,8 @@ static void pages_go_when_the_leases_end(void)
 }
 
 CU_TestInfo tests_data_outage[] = {
-    {"recall_ends_the_wait", recall_ends_the_wait},
-    {"close_waits_for_the_leader", close_waits_for_the_leader},
+    {"recall_waits_for_the_sync", recall_waits_for_the_sync},
+    {"late_close_drops_nothing", late_close_drops_nothing},
     {"pages_go_when_the_leases_end", pages_go_when_the_leases_end},
     CU_TEST_INFO_NULL,
 };

@@ -1,6 +1,7 @@
-/* The data path after a power cut of the chunkservers: late syncs, lost ends, and growth. */
+/* The losses that remain around a power cut of the chunkservers: those of a tool, which keeps no
+ * bytes, and those that a disk reports. Each is an error, and none is committed. What a mount does
+ * about a power cut is in test_data_resend.c. */
 #include "client/core/clock.h"
-#include "client/core/table.h"
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
 
@@ -11,28 +12,33 @@ static void write_one(void)
     CU_ASSERT_EQUAL(data_flush(), 0);
 }
 
+/* The chunkservers have it, and the leader has not heard of it. */
+static void write_uncommitted(uint64_t offset, uint32_t size)
+{
+    CU_ASSERT_EQUAL(data_write(offset, size, 2), 0);
+    data_drain();
+}
+
 /* P1: what was written, and not synced, when all its servers lost power may be gone: a sync later
- * must not say that it is there. When only the processes died it is. */
+ * must not say that it is there. When only the processes died it is. And a close has synced. */
 static void sync_after_a_power_cut(void)
 {
     write_one();
+    write_uncommitted(0, 4096);
     fake_cluster_power_cut(df.cluster, false);
     CU_ASSERT_EQUAL(data_fsync(), 0);
-    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    fake_cluster_power_cut(df.cluster, true);
+    write_uncommitted(0, 4096);
+    fake_cluster_blackout(df.cluster, FAKE_LOSES_ALL);
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     CU_ASSERT_EQUAL(data_fsync(), 0); /* told once */
-    CU_ASSERT_EQUAL(data_write(0, 4096, 3), 0);
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(data_write(0, 4096, 4), 0);
     CU_ASSERT_EQUAL(data_flush(), 0);
     client_release(df.handle);
     data_sleep_ms(50);
-    fake_cluster_power_cut(df.cluster, true);
-    data_open(2); /* the file was closed meanwhile */
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    fake_cluster_blackout(df.cluster, FAKE_LOSES_ALL);
+    data_open(2);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT(data_read(0, 4096) == 0 && data_is_pattern(0, 4096, 4));
     client_release(df.handle);
 }
 
@@ -98,77 +104,6 @@ static void refused_deferred_commit_leaves_a_new_mtime(void)
     client_release(df.handle);
 }
 
-static void close_and_age(void)
-{
-    client_release(df.handle);
-    df.cluster->clean_index = UINT64_MAX;
-    data_sleep_ms(2000);
-    df.cluster->clean_index = 0;
-}
-
-/* D33: however late the sync comes. A file is forgotten when its servers have flushed it. */
-static void late_sync_after_a_power_cut(void)
-{
-    write_one();
-    close_and_age();
-    CU_ASSERT_EQUAL(df.client->inodes.aging_count, 0);
-    data_open(2);
-    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    client_release(df.handle);
-    data_sleep_ms(60000); /* the disks do not flush */
-    CU_ASSERT_EQUAL(df.client->inodes.aging_count, 1);
-    uint64_t clean_index = df.cluster->index;
-    fake_cluster_power_cut(df.cluster, false); /* a restart: the clean index must pass it, too */
-    client_heard_table(df.client, df.cluster->table.version);
-    df.cluster->clean_index = clean_index;
-    data_sleep_ms(6000);
-    CU_ASSERT_EQUAL(df.client->inodes.aging_count, 1);
-    data_open(2);
-    fake_cluster_stop(df.cluster);
-    client_heard_table(df.client, df.cluster->table.version);
-    close_and_age();
-    fake_cluster_start(df.cluster, true);
-    client_heard_table(df.client, df.cluster->table.version);
-    data_open(2);
-    close_and_age();
-    data_open(2);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
-    client_release(df.handle);
-}
-
-/* D42: also after another write, and when the old table is gone, seen or unseen. */
-static void sync_after_a_power_cut_and_a_move(void)
-{
-    write_one();
-    for (unsigned round = 0; round < 7; round++) {
-        uint8_t copies = round % 2 ? 2 : 3;
-        bool has_slept = round == 6, is_real = round < 3 || has_slept;
-        CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-        CU_ASSERT_EQUAL(data_flush(), 0);
-        fake_cluster_power_cut(df.cluster, is_real);
-        fake_cluster_move(df.cluster, 2, copies);
-        df.cluster->forgot_epoch[2] *= has_slept; /* else only the old table tells of the loss */
-        if (has_slept)
-            CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
-        client_heard_table(df.client, df.cluster->table.version);
-        data_sleep_ms(50);
-        if (round % 3 == 2)
-            CU_ASSERT_TRUE(shard_table_unform(&df.cluster->table, ++df.cluster->index, 5 - copies));
-        client_heard_table(df.client, df.cluster->table.version);
-        client_release(df.handle);
-        data_recall_all();
-        data_open(2);
-        if (round % 3 == 1) {
-            CU_ASSERT_EQUAL(data_write(4096, 4096, 3), 0);
-            CU_ASSERT_EQUAL(data_flush(), 0);
-        }
-        CU_ASSERT_EQUAL(data_fsync(), is_real ? -ERR_FORGOTTEN : 0);
-        CU_ASSERT_EQUAL(data_fsync(), 0);
-        CU_ASSERT_EQUAL(data_read(0, 4096), 0);
-    }
-    client_release(df.handle);
-}
-
 static int rename_a(uint32_t flags)
 {
     data_begin();
@@ -177,31 +112,22 @@ static int rename_a(uint32_t flags)
     return data_wait();
 }
 
-static void write_and_close(void)
-{
-    data_open(2);
-    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    client_release(df.handle);
-}
-
 /* D43. The fake leader refuses each rename that reaches it. */
 static void rename_syncs_first(void)
 {
-    write_one();
-    client_release(df.handle);
+    data_create("a");
+    write_uncommitted(0, 8192);
     CU_ASSERT_EQUAL(rename_a(RENAME_FLAG_NOREPLACE), -ERR_CROSS_DEVICE);
     CU_ASSERT_EQUAL(df.cluster->syncs, 0);
     CU_ASSERT_EQUAL(rename_a(0), -ERR_CROSS_DEVICE);
-    CU_ASSERT_EQUAL(df.cluster->syncs, 1);
+    CU_ASSERT(df.cluster->syncs == 1 && df.cluster->files[2].size == 8192);
     CU_ASSERT_EQUAL(rename_a(0), -ERR_CROSS_DEVICE);
     CU_ASSERT_EQUAL(df.cluster->syncs, 1);
-    write_and_close();
+    write_uncommitted(0, 4096);
     data_recall_all(); /* the name must be looked up */
     fake_cluster_power_cut(df.cluster, true);
     CU_ASSERT_EQUAL(rename_a(0), -ERR_FORGOTTEN);
     CU_ASSERT_EQUAL(rename_a(0), -ERR_FORGOTTEN); /* until a sync has reported it */
-    data_open(2);
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     CU_ASSERT_EQUAL(rename_a(0), -ERR_CROSS_DEVICE);
     client_release(df.handle);
@@ -260,16 +186,6 @@ static void lost_end_of_a_new_chunk(void)
     client_release(df.handle);
 }
 
-/* The chunkservers have it, and the leader has not heard of it. */
-static void write_uncommitted(uint64_t offset, uint32_t size)
-{
-    CU_ASSERT_EQUAL(data_write(offset, size, 2), 0);
-    df.handle->file->data->push = true;
-    write_send(df.handle->file->data);
-    while (df.handle->file->data->piece_count != 0)
-        data_sleep_ms(1);
-}
-
 static void recall_and_wait(void)
 {
     df.cluster->recalled = client_handle_inode(df.handle);
@@ -313,16 +229,10 @@ static void lose_growth(void)
     fake_cluster_power_cut(df.cluster, true);
 }
 
-/* D36: a log, whose loss is found by an fsync, by the next write or read, or by a recall. A read
- * that only touches the lost growth has lost nothing. */
+/* D36: a log, whose loss is found by an fsync, or by the next write or read. */
 static void forgotten_growth_is_taken_back(void)
 {
     lose_growth();
-    client_heard_table(df.client, df.cluster->table.version);
-    data_sleep_ms(50);
-    const struct file_data *fd = df.handle->file->data;
-    CU_ASSERT(unflushed_is_lost(fd, 8192, 8193) && unflushed_is_lost(fd, 8691, 8692));
-    CU_ASSERT(!unflushed_is_lost(fd, 0, 8192) && !unflushed_is_lost(fd, 8692, 8693));
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     expect_whole(8192);
 }
@@ -335,26 +245,17 @@ static void refused_write_takes_growth_back(void)
     expect_whole(8192);
 }
 
-static void read_takes_growth_back(void)
+static void forgotten_growth_is_no_zeros(void)
 {
     lose_growth();
-    CU_ASSERT(data_read(0, 1 << 20) == 0 && df.read_size == 8192);
+    CU_ASSERT_EQUAL(data_read(0, 1 << 20), -ERR_LOST_CHUNK);
+    CU_ASSERT(data_read(0, 8192) == 0 && data_is_pattern(0, 8192, 1));
     CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     expect_whole(8192);
 }
 
-static void recall_takes_growth_back(void)
-{
-    data_be_mount();
-    lose_growth();
-    recall_and_wait();
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
-    expect_whole(8192);
-}
-
-/* D36: a recall syncs growth, sent or not. It syncs no overwrite and no stream; nor does a close.
- */
-static void recall_syncs_small_growth(void)
+/* D36: growth, sent or not, an overwrite, and a stream. */
+static void recall_syncs_all(void)
 {
     data_be_mount();
     data_create("a");
@@ -362,30 +263,15 @@ static void recall_syncs_small_growth(void)
     recall_and_wait();
     CU_ASSERT_EQUAL(data_write(8192, 100, 2), 0);
     recall_and_wait();
-    CU_ASSERT_EQUAL(df.cluster->commit_unsynced, 0);
     CU_ASSERT_EQUAL(df.cluster->syncs, 2);
     CU_ASSERT_EQUAL(data_write(0, 100, 2), 0);
     recall_and_wait();
+    CU_ASSERT_EQUAL(df.cluster->syncs, 3);
     for (unsigned i = 1; i <= 5; i++)
         CU_ASSERT_EQUAL(data_write((uint64_t)i << 20, 1 << 20, i), 0);
     recall_and_wait();
-    CU_ASSERT_EQUAL(data_write(6 << 20, 100, 2), 0);
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    CU_ASSERT_EQUAL(df.cluster->syncs, 2);
+    CU_ASSERT(df.cluster->commits == 4 && df.cluster->commit_unsynced == 0);
     client_release(df.handle);
-}
-
-/* D36: growth that came after the power cut stays. An older write is still reported by fsync. */
-static void later_growth_stays(void)
-{
-    data_be_mount();
-    write_one();
-    fake_cluster_power_cut(df.cluster, true);
-    write_uncommitted(8192, 500);
-    recall_and_wait();
-    CU_ASSERT_EQUAL(data_flush(), 0);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
-    expect_whole(8692);
 }
 
 /* D36: the blackout outlasts the fsync. Neither that nor the close after it commits the loss. */
@@ -453,29 +339,31 @@ static void expect_zeros_in_gap(void)
     client_release(df.handle);
 }
 
-static void keep_forgotten_growth(void)
+/* The disk will fail the sync, although the bytes stay readable. */
+static void grow_on_a_failing_disk(void)
 {
     data_be_mount();
     write_one();
-    CU_ASSERT_EQUAL(data_fsync(), 0);
     write_uncommitted(8192, 500);
-    fake_cluster_power_cut(df.cluster, true);
+    struct fake_target *head = fake_cluster_member(df.cluster, 2, 0, 0);
+    head->fail_status = -ERR_IO;
+    head->fail_count = 1;
 }
 
 /* D36: the bytes have survived after all. They must not come back in a hole. */
 static void growth_taken_back_is_no_hole_with_data(void)
 {
-    keep_forgotten_growth();
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    grow_on_a_failing_disk();
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
     expect_zeros_in_gap();
 }
 
 /* D40: nor for the next writer. After a recall this mount knows no more than any other. */
 static void next_writer_sees_no_growth_taken_back(void)
 {
-    keep_forgotten_growth();
+    grow_on_a_failing_disk();
     recall_and_wait();
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
     expect_zeros_in_gap();
 }
 
@@ -520,7 +408,7 @@ static void vanished_chunk_is_told_once(void)
     write_uncommitted(0, 8720);
     remove_chunk(0);
     fake_cluster_power_cut(df.cluster, true);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_LOST_CHUNK);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     expect_whole(0);
 }
 
@@ -535,7 +423,7 @@ static void chunk_made_during_a_sync(void)
     head->fail_status = -ERR_BUSY;
     head->fail_count = 1;
     struct file_data *fd = df.handle->file->data;
-    flush_start(fd, FLUSH_ORDERED, client_deadline(df.client), flush_nobody_waits, NULL);
+    flush_start(fd, FLUSH_TIMED, client_deadline(df.client), flush_nobody_waits, NULL);
     write_uncommitted(CHUNK_SIZE, 500);
     while (!list_empty(&fd->flushes))
         data_sleep_ms(1);
@@ -546,35 +434,6 @@ static void chunk_made_during_a_sync(void)
     CU_ASSERT_EQUAL(append(100, 3), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(df.cluster->files[2].size, CHUNK_SIZE + 100);
-    client_release(df.handle);
-}
-
-/* D36, L18: with the chunkservers away, a recall ends before the leader would end the session. */
-static void recall_outlasts_no_session(void)
-{
-    data_teardown();
-    data_setup_with(0, 35000);
-    data_be_mount();
-    data_create("a");
-    write_uncommitted(0, 500);
-    data_silence_targets(true);
-    uint64_t start_ms = loop_now_ms();
-    recall_and_wait();
-    CU_ASSERT(loop_now_ms() - start_ms < 25000);
-    data_silence_targets(false);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    expect_whole(500);
-}
-
-/* D33: the chunk map shows the cut, and the shard table shows no loss yet. */
-static void cut_before_its_table(void)
-{
-    write_one();
-    client_release(df.handle);
-    fake_cluster_cut(df.cluster, 2);
-    df.cluster->cut_generation[2] = ++df.cluster->files[2].chunk_generation;
-    data_open(2);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_FORGOTTEN);
     client_release(df.handle);
 }
 
@@ -599,20 +458,15 @@ static void first_write_meets_remains(void)
 
 #define TESTS(T)                                      \
     T(sync_after_a_power_cut)                         \
-    T(late_sync_after_a_power_cut)                    \
-    T(sync_after_a_power_cut_and_a_move)              \
     T(rename_syncs_first)                             \
     T(lost_end_is_an_error)                           \
     T(lost_end_of_a_new_chunk)                        \
-    T(cut_before_its_table)                           \
     T(first_write_meets_remains)                      \
     T(forgotten_chunk_is_not_committed)               \
     T(forgotten_growth_is_taken_back)                 \
     T(refused_write_takes_growth_back)                \
-    T(read_takes_growth_back)                         \
-    T(recall_takes_growth_back)                       \
-    T(recall_syncs_small_growth)                      \
-    T(later_growth_stays)                             \
+    T(forgotten_growth_is_no_zeros)                   \
+    T(recall_syncs_all)                               \
     T(overwrite_commits_beside_its_sync)              \
     T(refused_deferred_commit_leaves_a_new_mtime)     \
     T(late_sync_commits_nothing)                      \
@@ -623,8 +477,7 @@ static void first_write_meets_remains(void)
     T(next_writer_sees_nothing_behind_a_failed_write) \
     T(mount_with_uncommitted_bytes_closes_no_session) \
     T(vanished_chunk_is_told_once)                    \
-    T(chunk_made_during_a_sync)                       \
-    T(recall_outlasts_no_session)
+    T(chunk_made_during_a_sync)
 
 CU_TestInfo tests_data_power[] = {
 #define T(name) {#name, name},

@@ -27,7 +27,9 @@ static void create_one(unsigned deadline_ms)
     unsigned waits = 0;
     data_teardown();
     data_setup_with(0, deadline_ms);
-    df.client->behind = (struct client_write_behind){.from = 2, .next = 100, .end = 1000};
+    data_be_mount();
+    df.client->behind =
+        (struct client_write_behind){.from = 2, .next = 100, .end = 1000, .generation = 1};
     while (!df.client->behind.has_room && ++waits < WAITS_MAX)
         data_sleep_ms(WAIT_MS);
     data_create("a");
@@ -100,9 +102,6 @@ static void only_who_waits_ends_the_pause(void)
 static void a_renewal_waits_for_no_place(void)
 {
     create_one(20000);
-    client_release(df.handle);
-    data_be_mount();
-    data_create("b");
     CU_ASSERT_EQUAL(data_write(0, LAST, 1), 0);
     delegs_set_unclean(df.client, client_handle_inode(df.handle), true);
     df.cluster->setattr_fails = -ERR_NO_SPACE;
@@ -133,9 +132,6 @@ static int sync_beside_a_kill(void)
 static void a_kill_fails_no_flush(void)
 {
     create_one(20000);
-    client_release(df.handle);
-    data_be_mount();
-    data_create("b");
     CU_ASSERT_EQUAL(data_write(0, LAST, 1), 0);
     delegs_set_unclean(df.client, client_handle_inode(df.handle), true);
     df.cluster->setattr_fails = -ERR_NO_SPACE;
@@ -263,18 +259,17 @@ static void who_syncs_hears_of_lost_contents(void)
     CU_ASSERT_EQUAL(data_close(), -ERR_IO); /* what followed may be lost, too, and nobody asked */
 }
 
-/* P6: only what was closed may stay for as long as chunkservers are away. Else everybody's writes
- * would wait for room. */
+/* P6: the close waits for as long as the chunkservers are away, but no call behind it does. */
 static void later_writes_have_a_deadline(void)
 {
     close_one(DEADLINE_MS, -ERR_NO_LEASE, 100000);
-    CU_ASSERT_EQUAL(data_write(2 * WINDOW_SIZE, LAST, 3), 0); /* it waits for a while */
-    uint64_t begin = loop_now_ms();
-    while (df.client->data->buffered_bytes != WINDOW_SIZE + LAST && loop_now_ms() < begin + 10000)
-        data_sleep_ms(WAIT_MS);
-    CU_ASSERT_EQUAL(df.client->data->buffered_bytes, WINDOW_SIZE + LAST);
-    CU_ASSERT_NOT_EQUAL(data_flush(), 0);
+    uint64_t begun_ms = loop_now_ms();
+    CU_ASSERT_EQUAL(data_write(2 * WINDOW_SIZE, LAST, 3), -ERR_TIMEOUT);
+    CU_ASSERT(loop_now_ms() < begun_ms + DEADLINE_MS + COMMIT_MS);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_TIMEOUT);
     servers_fail(0, 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, WINDOW_SIZE + LAST);
     client_release(df.handle);
 }
 
