@@ -5,6 +5,7 @@
  * Each such file needs a sync, and a disk shares one flush among the syncs that reach it together.
  * So after one close, the following *closers* gather for a moment, and send their bytes at once. */
 #include "client/core/kept.h"
+#include "client/core/queue.h"
 #include "client/file/resend.h"
 
 #include "common/base/banned.h"
@@ -97,4 +98,27 @@ bool close_behind(struct client_handle *h)
     gather(f->data);
     file_data_flush(f, FLUSH_CLOSE, queue_deadline(), on_closed_behind, file_hold(f));
     return true;
+}
+
+/* ---- a rename behind the sync of a close ---- */
+
+/* True if a rename may be queued behind the close of this file, without waiting for its sync. That
+ * needs its commit in the write-behind queue, or a place for it. */
+bool flush_is_queued(const struct client_file *f)
+{
+    const struct file_data *fd = f->data;
+    if (!fd || !f->is_promised || list_empty(&fd->flushes) || !list_empty(&fd->waiting) ||
+        !list_empty(&fd->resizes) || file_is_stranded(f))
+        return false;
+    if (f->place)
+        return !queue_is_slow(f->c) && !queue_is_needed(f->place);
+    return fd->queued_count == fd->write_count;
+}
+
+/* Call it after queueing such a rename. The queue takes it back if the commit does not come (D63).
+ */
+void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back)
+{
+    if (f->place)
+        queue_need(f->c, f->place, take_back);
 }

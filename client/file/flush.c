@@ -646,29 +646,6 @@ void flush_abandon(struct file_data *fd, int status)
     }
 }
 
-/* ---- a rename behind the sync of a close ---- */
-
-/* True if a rename may be queued behind the close of this file, without waiting for its sync. That
- * needs its commit in the write-behind queue, or a place for it. */
-bool flush_is_queued(const struct client_file *f)
-{
-    const struct file_data *fd = f->data;
-    if (!fd || !f->is_promised || list_empty(&fd->flushes) || !list_empty(&fd->waiting) ||
-        !list_empty(&fd->resizes) || file_is_stranded(f))
-        return false;
-    if (f->place)
-        return !queue_is_slow(f->c) && !queue_is_needed(f->place);
-    return fd->queued_count == fd->write_count;
-}
-
-/* Call it after queueing such a rename. The queue takes it back if the commit does not come (D63).
- */
-void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back)
-{
-    if (f->place)
-        queue_need(f->c, f->place, take_back);
-}
-
 /* ---- growth that the leader does not know ---- */
 
 /* Starts to commit the file's writes, unless a flush or resize is under way. It bypasses the gate,

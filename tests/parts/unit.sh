@@ -3,7 +3,7 @@
 declare -A percents=([quick]=10 [coverage]=10 [full]=30)
 # These take seconds each to reach a fixed limit, so they have no smaller form. The quick check leaves them to the others.
 slow=(-private_depth_is_bounded -the_way_up_is_bounded -a_dump_passes_the_trash_in_pieces -prefixes_come_back
-    -a_shard_is_emptied -none_is_missed_while_it_changes -loss_outlasts_many_files -older_copy_is_not_taken
+    -a_shard_is_emptied -none_is_missed_while_it_changes -older_copy_is_not_taken
     -close_during_cooling -close_during_an_adoption -stubborn -no_client_stops_a_schedule)
 [ "$check" = quick ] || slow=()
 unit() { # PROGRAM COMMAND...

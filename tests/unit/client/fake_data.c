@@ -545,6 +545,32 @@ void write_send_others(struct client_data *data)
     (void)data;
 }
 
+void write_room_wake(struct client_data *data)
+{
+    (void)data;
+}
+
+void client_judge_writers(struct client *c, uint64_t inode, bool has_lost_lock)
+{
+    (void)c, (void)inode, (void)has_lost_lock;
+}
+
+/* No fake file has data to write. */
+void client_write_out(struct client *c, bool, client_done_fn *done, void *arg)
+{
+    client_sync(c, done, arg);
+}
+
+void client_sync_all(struct client *c, client_done_fn *done, void *arg)
+{
+    client_sync(c, done, arg);
+}
+
+void close_behind_hurry(struct client *c)
+{
+    (void)c;
+}
+
 bool write_buffer_is_small(const struct client_data *data)
 {
     (void)data;

@@ -218,18 +218,62 @@ static void writer_with_a_lost_lock_is_dropped(void)
     expect_dropped();
 }
 
-#define TESTS(T)                            \
-    T(overwritten_file_is_not_resent)       \
-    T(grown_file_is_not_resent)             \
-    T(append_follows_an_overwrite)          \
-    T(truncated_file_is_not_resent)         \
-    T(removed_file_is_not_resent)           \
-    T(each_session_needs_its_proof)         \
-    T(old_base_outlasts_a_session)          \
-    T(write_back_of_a_lost_session_is_sent) \
-    T(write_back_overwrites_nothing_newer)  \
-    T(lost_lock_drops_the_writes)           \
-    T(writer_without_a_lock_is_resent)      \
+/* Its close has timed out, or it was killed. Nobody can tell whether it held the lock. */
+static void writer_that_is_gone_counts_as_a_holder(void)
+{
+    static uint64_t asked;
+    client_on_writers(df.client, note_question, &asked);
+    view_create_with(100);
+    lock_file();
+    view_create_with(5000);
+    write_in_vain(0);
+    client_release(view.handle);
+    view_lose_session();
+    data_open(view.inode);
+    view.handle = df.handle;
+    CU_ASSERT(asked == 0 && data_fsync() == -ERR_IO);
+    view_expect_on_disks();
+}
+
+/* The failed proof drops the file's last reference. */
+static void closed_file_is_not_resent(void)
+{
+    view_create_with(5000);
+    write_in_vain(0);
+    client_release(view.handle);
+    view_lose_session();
+    write_elsewhere(1000, 100);
+    AWAIT(!file_find(df.client, view.inode));
+    view_expect_on_disks();
+}
+
+/* L44 */
+static void resend_outwaits_full_metaservers(void)
+{
+    view_create_with(5000);
+    view_write(0, 4000);
+    df.cluster->setattr_fails = -ERR_NO_SPACE;
+    view_lose_session();
+    data_sleep_ms(2000);
+    df.cluster->setattr_fails = 0;
+    view_expect_saved();
+}
+
+#define TESTS(T)                              \
+    T(overwritten_file_is_not_resent)         \
+    T(grown_file_is_not_resent)               \
+    T(append_follows_an_overwrite)            \
+    T(truncated_file_is_not_resent)           \
+    T(removed_file_is_not_resent)             \
+    T(each_session_needs_its_proof)           \
+    T(old_base_outlasts_a_session)            \
+    T(write_back_of_a_lost_session_is_sent)   \
+    T(write_back_overwrites_nothing_newer)    \
+    T(lost_lock_drops_the_writes)             \
+    T(writer_without_a_lock_is_resent)        \
+    T(writer_that_is_gone_counts_as_a_holder) \
+    T(closed_file_is_not_resent)              \
+    T(resend_outwaits_full_metaservers)       \
     T(writer_with_a_lost_lock_is_dropped)
 
 CU_TestInfo tests_data_conflicts[] = {

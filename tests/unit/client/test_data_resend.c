@@ -420,7 +420,7 @@ static void commit_names_only_synced_bytes(void)
 
 /* ---- a close that has returned ---- */
 
-static void close_behind(void)
+static void close_early(void)
 {
     df.client->behind =
         (struct client_write_behind){.from = 2, .next = 100, .end = 1000, .generation = 1};
@@ -448,7 +448,7 @@ static void expect_saved_behind(void)
 
 static void closed_file_survives_a_power_cut(void)
 {
-    close_behind();
+    close_early();
     client_release(view.handle);
     cut_power_and_headers();
     expect_saved_behind();
@@ -457,7 +457,7 @@ static void closed_file_survives_a_power_cut(void)
 
 static void closed_file_survives_a_lost_session(void)
 {
-    close_behind();
+    close_early();
     client_release(view.handle);
     view_lose_session();
     expect_saved_behind();
@@ -473,7 +473,7 @@ static uint16_t never_take_back(struct client *, struct bytes *)
 static void queued_rename_waits_for_the_resend(void)
 {
     struct bytes body = {};
-    close_behind();
+    close_early();
     CU_ASSERT_FATAL(flush_is_queued(view.handle->file));
     encode_meta_rename(&body, &(struct msg_meta_rename){.parent = ROOT_INODE,
                                                         .name = slice_str("a"),

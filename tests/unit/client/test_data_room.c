@@ -1,7 +1,7 @@
 /* The bounds of a mount's write buffer, which keeps each byte until it is durable. Writers wait at
  * a limit, and in an outage they time out, but no accepted byte is dropped (P6). */
 #include "client/file/data.h"
-#include "tests/unit/client/data_fixture.h"
+#include "tests/unit/client/view.h"
 
 constexpr uint64_t INODE = 2;
 constexpr uint64_t MIB = UINT64_C(1) << 20;
@@ -164,12 +164,33 @@ static void a_full_buffer_is_resent(void)
     expect_stored(BUFFER_BYTES + MIB);
 }
 
-#define TESTS(T)                       \
-    T(streams_stay_within_the_buffer)  \
-    T(one_file_keeps_little)           \
-    T(tiny_writes_count_as_blocks)     \
-    T(an_outage_fails_only_the_writer) \
-    T(a_write_back_outwaits_an_outage) \
+/* The return of the lost delegation waits for the write-backs, and the resend for that return. */
+static void a_lost_session_frees_write_backs(void)
+{
+    mount_with(BUFFER_BYTES, DEADLINE_MS);
+    CU_ASSERT_EQUAL(data_truncate(BUFFER_BYTES + 2 * MIB), 0);
+    set_servers_away(true);
+    fill_the_buffer();
+    for (uint64_t at = BUFFER_BYTES; at < BUFFER_BYTES + 2 * MIB; at += MIB) {
+        data_begin();
+        client_write_back(df.handle, at, data_pattern(MIB, at), 0, MIB, data_on_done, nullptr);
+        if (at == BUFFER_BYTES) {
+            CU_ASSERT_EQUAL(df.pending, 1);
+            view_lose_session();
+        }
+        CU_ASSERT_EQUAL(df.pending, 0);
+    }
+    set_servers_away(false);
+    expect_stored(BUFFER_BYTES + 2 * MIB);
+}
+
+#define TESTS(T)                        \
+    T(streams_stay_within_the_buffer)   \
+    T(one_file_keeps_little)            \
+    T(tiny_writes_count_as_blocks)      \
+    T(an_outage_fails_only_the_writer)  \
+    T(a_write_back_outwaits_an_outage)  \
+    T(a_lost_session_frees_write_backs) \
     T(a_full_buffer_is_resent)
 
 CU_TestInfo tests_data_room[] = {
