@@ -273,7 +273,8 @@ static void election_beside_a_dead_writer(void)
     struct sample other = sample_put("d/other", 100), s = sample_put("d/f", 100);
     EXPECT(sample_write(&s, sample_open(&s, OPEN_WRITE), 0, 100) == 0);
     client_leaves(site.clients[0]);
-    change_leader();
+    /* The first server may be metadata-only. Its handover would restart the 5 s of silence. */
+    make_leader(site.servers[watch.leader == site.servers[1] ? 2 : 1]);
     expect_prompt_use(&other);
 }
 
