@@ -230,6 +230,7 @@ static void step_scratch(struct shelf *shelf)
 {
     struct writer w = {.step = step_begin(), .shelf = shelf};
     struct content *c = w.step.content = content_create();
+    c->gone_us = c->created_us; /* like a removed file, it ends with its session */
     struct call *create = CALL(create, .inode = shelf->inode, .name = "", .tag = c->tag,
                                .flags = OPEN_READ | OPEN_WRITE | OPEN_NAMELESS);
     if (!step_call(&w.step, create))
