@@ -574,13 +574,13 @@ def mapped_during_an_append(here, _):
         appender.start()
         while page[size - 3:size] != b"new":
             time.sleep(0.01)
-        page[100] = b"x"
-        is_kept = os.fstat(file).st_size == size and page[100] == b"x" and resume.poll() is None
+        page[1000] = b"x"
+        is_kept = os.fstat(file).st_size == size and page[1000] == b"x" and resume.poll() is None
         resume.wait()
         appender.join()
         return is_kept
 
-    assert any(keeps_store(size) for size in range(6, 30, 3))
+    assert any(keeps_store(size) for size in range(6, 456, 3))  # about one try in ten has the right order
 
 
 def append_to_each(directory, who):
